@@ -12,7 +12,7 @@ import os
 
 import quorate
 
-COPIES = ".quorate-builds"
+COPIES = ".quorate-builds"  # the directory in site-packages that holds the copies
 ORIGIN = "origin"
 LOCK = "lock"
 

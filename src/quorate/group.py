@@ -16,20 +16,19 @@ ordered messages.
 
     asyncio.run(main())
 
-The API is the same on both engines. A program needs a running node (`quorate run`), and must run as root or as a member
-of the Unix group haclient. The guarantees and their limits are in docs/group-api.md. In short:
+The API is the same on both engines (messaging layers: quorate's own and Corosync). A program needs a running node
+(`quorate run`), and must run as root or as a member of the Unix group haclient. The guarantees and their limits are in
+docs/group-api.md. In short:
 
 * The first event is a `View` that includes this node. Each later event belongs to the view before it.
 * All members receive the same messages in the same order. A member's messages arrive in the order in which it sent
-  them.
+them.
 * Members that move together from one view to the next (`View.together`) have received the same messages in the old
-  view.
+view.
 * `send` returns once the message has also been delivered here, in order. If a membership change leaves its outcome
-  unknown,
-  it raises `MessageLost`: the others may or may not have received it.
-* The membership ends if the node, its engine or its manager fails, or if this program reads too slowly. `Ended` is then
-  raised
-  with the cause. Joining again starts a new membership.
+unknown, it raises `MessageLost`: the others may or may not have received it.
+* The membership ends if the node, its engine or its cluster manager fails, or if this program reads too slowly. `Ended`
+is then raised with the cause. Joining again starts a new membership.
 """
 
 from __future__ import annotations
@@ -131,6 +130,7 @@ class Group:
         self._may_read = asyncio.Event()
         self._may_read.set()
         self._end_error: Ended | None = None
+        # The outcome of each message in flight, by token.
         self._sending: dict[int, asyncio.Future[None]] = {}
         self._last_token = 0
         self._writer: asyncio.StreamWriter | None = None
@@ -149,7 +149,7 @@ class Group:
         Ended.
         """
         if len(payload) > MESSAGE_BYTES_MAX:
-            raise MessageLost(f"{len(payload)} bytes are more than the {MESSAGE_BYTES_MAX} of one message: cut it")
+            raise MessageLost(f"{len(payload)} bytes exceed the limit of {MESSAGE_BYTES_MAX} for one message: split it")
         if self._end_error is not None or self._writer is None:
             raise self._end_error or Ended(f"group {self.name} has been left")
         self._last_token += 1
@@ -214,7 +214,7 @@ class Group:
         try:
             reader, self._writer = await asyncio.open_unix_connection(str(path))
         except PermissionError:
-            raise Ended(f"{path}: this user may not; be root, or a member of the group haclient") from None
+            raise Ended(f"{path}: permission denied; run as root or as a member of the group haclient") from None
         except OSError as error:
             raise Ended(f"{path}: no engine answers ({error.strerror}); is the node running (`quorate run`)?") from None
         self._writer.write(frames.frame(applications.encode(applications.GroupJoin(name=self.name))))
@@ -227,7 +227,7 @@ class Group:
 
     async def _read_events(self, reader: asyncio.StreamReader) -> None:
         incoming = frames.FrameReader(_FRAME_MAX)
-        cause = "the engine of this node has ended"
+        cause = "the engine of this node has stopped"
         try:
             while data := await reader.read(_READ_BYTES):
                 for payload in incoming.feed(data):
@@ -235,7 +235,7 @@ class Group:
                 if self._waiting_bytes > _WAITING_BYTES_MAX:
                     cause = (
                         f"{len(self._events)} events of {self._waiting_bytes} bytes wait to be received while this program sends; "
-                        "receive them beside it"
+                        "receive them concurrently"
                     )
                     break
                 if len(self._events) >= _EVENTS_MAX and not self._sending:
@@ -246,10 +246,10 @@ class Group:
         except OSError as error:
             cause = f"the connection to the engine broke: {error.strerror}"
         except ValueError as error:
-            cause = f"the engine sent what this version does not know: {error}"
+            cause = f"the engine sent a message that this version does not understand: {error}"
         self._end(cause)
         if self._writer is not None:
-            self._writer.close()  # This tells the engine that the member has left.
+            self._writer.close()  # This shows the engine that the member has left.
 
     def _on_event(self, event: applications.GroupEvent) -> None:
         match event:

@@ -33,7 +33,9 @@ PROGRAMS = {"crm": shell.main, "crm_ticket": crm_ticket.main, "explain": _explai
 
 
 class SimulatedWire:
-    """A connection to the manager of one simulated node. If the manager exits, the pending request fails."""
+    """A connection to the manager (the main cluster daemon) of one simulated node. If the manager exits, the pending
+    request fails.
+    """
 
     def __init__(self, cluster: SimulatedCluster, node: str) -> None:
         self.client = "crm"
@@ -58,7 +60,7 @@ class SimulatedWire:
             if world.now > end or not world.step(end + 1):
                 raise CommandFailed(Exit.TIMEOUT, "The cluster did not answer in time")
         if not isinstance(replies[0], answer):
-            raise CommandFailed(Exit.PROTOCOL, f"{type(replies[0]).__name__} is no answer to this")
+            raise CommandFailed(Exit.PROTOCOL, f"{type(replies[0]).__name__} is not a valid reply to this request")
         return replies[0]
 
     def change(self, request: protocol.Request, request_key: str, *, timeout: float = ANSWER_SECONDS) -> protocol.Reply:

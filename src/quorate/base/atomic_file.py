@@ -60,7 +60,7 @@ def create(path: Path, data: bytes, mode: int) -> None:
 
 
 def copy_permissions(former: os.stat_result) -> Callable[[int], None]:
-    """Return a function for `prepare` that gives the new file the owner and mode of `former`. Use it for files that
+    """Return a function for `prepare` that gives the new file the owner and mode of `original`. Use it for files that
     users maintain.
     """
 

@@ -70,7 +70,7 @@ class SessionCipher:
             return self._receive_cipher.decrypt(self._received.to_bytes(12, "big"), sealed, None)
         except InvalidTag:
             raise AuthenticationError(
-                "a message was changed on the way, or was not made with the common secret"
+                "a message was modified in transit, or was not made with the common secret"
             ) from None
 
 
@@ -136,6 +136,6 @@ def _derive_keys(
     try:
         shared_secret = ephemeral_key.exchange(X25519PublicKey.from_public_bytes(peer_hello[-64:-32]))
     except ValueError:
-        raise AuthenticationError("its key for this connection is none") from None
+        raise AuthenticationError("its key for this connection is invalid") from None
     key_material = HKDF(SHA256(), 64, secret.value, protocol.label + transcript).derive(shared_secret)
     return key_material[:32], key_material[32:]

@@ -1,4 +1,5 @@
-"""Runs the programs of a check. `run` is the only function that does so (tests/unit/checks/test_check_programs.py).
+"""Runs the programs that a check needs, such as a service's configuration test in `quorate drill --check`. `run` is the
+only function that does so (tests/unit/checks/test_check_programs.py).
 
 It guarantees that a program runs only with the privileges of the users who can modify it: root executes nothing that
 another user can write, and a service's user nothing that a third user can write. There is no shell, and time and output

@@ -110,6 +110,7 @@ def _examine_path(path: str, trusted: frozenset[int]) -> Sentence | None:
 
 
 def _examine_entry(path: str, status: os.stat_result, trusted: frozenset[int]) -> Sentence | None:
+    """Return a message that says which untrusted user can write this one file or directory, or None."""
     if status.st_uid not in trusted:
         return say("drill.owned-by", path=decode_name(path), user=_user_name(status.st_uid))
     if status.st_mode & stat.S_IWOTH:

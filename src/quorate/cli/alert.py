@@ -1,4 +1,6 @@
-"""`quorate alert`: send an alert. `quorate answer` and `quorate takeover` send their requests the same way."""
+"""`quorate alert`: send an alert. `quorate answer` and `quorate takeover` use `send_request` from here to reach the
+manager, the node's main daemon.
+"""
 
 from __future__ import annotations
 
@@ -36,6 +38,7 @@ def alert(text: str, kind: str, task: str, config: str | None) -> int:
 
 
 def send_request(config: str | None, request: protocol.Request, done: str) -> int:
+    """Send a request to the local manager, print the result, and return the exit code."""
     try:
         where = places.places(places.load_settings(places.config_path(config)))
         reply = ask(Path(where.manager_socket), request, _TIMEOUT_SECONDS)
@@ -46,7 +49,7 @@ def send_request(config: str | None, request: protocol.Request, done: str) -> in
         click.echo(str(error), err=True)
         return ExitCode.ERROR
     if not isinstance(reply, protocol.Reply):
-        click.echo("the manager ended before it answered; ask `crm_mon -1` what has become of it", err=True)
+        click.echo("the manager exited before it answered; ask `crm_mon -1` what has become of it", err=True)
         return ExitCode.ERROR
     if reply.rc != 0:
         click.echo(reply.message, err=True)

@@ -1,4 +1,8 @@
-"""The command `quorate apply FILE`: its options, confirmation prompts, output and exit codes."""
+"""The command `quorate apply FILE`: its options, confirmation prompts, output and exit codes.
+
+FILE is a *document*: a declarative description of the whole cluster, with its settings, nodes and resources. The
+command makes the running cluster match it, or with --local only this machine's quorate.toml.
+"""
 
 from __future__ import annotations
 
@@ -51,7 +55,7 @@ class Report(msgspec.Struct, kw_only=True):
     difference: tuple[str, ...] = ()  # the changes to the configuration
     outage: Outage = Outage()
     kept: tuple[str, ...] = ()  # standby, maintenance and the like that stay in force
-    ended: tuple[str, ...] = ()  # those that the document ends
+    ended: tuple[str, ...] = ()  # standby, maintenance and the like that the document ends
     warnings: tuple[str, ...] = ()
     errors: tuple[str, ...] = ()
     machine: NodeSetup | None = None  # only with --local
@@ -107,7 +111,7 @@ DIFFERS = 2  # the exit code of --check if the cluster differs
     "outage_s",
     type=click.FloatRange(0, 86_400),
     metavar="SECONDS",
-    help="Change nothing if a service would be away for longer.",
+    help="Change nothing if a service would be down for longer.",
 )
 @click.option(
     "--wait",
@@ -115,7 +119,7 @@ DIFFERS = 2  # the exit code of --check if the cluster differs
     type=click.IntRange(0, 86_400),
     default=0,
     metavar="SECONDS",
-    help="Wait so long until the cluster is ready, and so long again until it has started and stopped everything.",
+    help="Wait this long for the cluster to be ready, and this long again until it has started and stopped everything.",
 )
 @click.option(
     "--force",
@@ -174,7 +178,7 @@ def _read(call: Invocation, file: str) -> Document:
         data = call.read_file(file)
     except OSError as error:
         raise CommandFailed(
-            Exit.NOINPUT, f"{file} cannot be read: {error.strerror or error}; check its name and rights"
+            Exit.NOINPUT, f"{file} cannot be read: {error.strerror or error}; check its name and permissions"
         ) from None
     return document.read(data, "standard input" if file == "-" else file)
 

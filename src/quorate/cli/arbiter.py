@@ -1,4 +1,8 @@
-"""`quorate arbiter`: add, change or remove arbiters while the cluster runs."""
+"""`quorate arbiter`: add, change or remove arbiters while the cluster runs.
+
+An arbiter is a third party (quorum disk, lock service, witness, ...) that helps to decide whether a partition may run
+resources.
+"""
 
 from __future__ import annotations
 

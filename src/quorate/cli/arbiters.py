@@ -2,8 +2,8 @@
 combination of answers.
 
 Arbiters are the third parties (quorum disk, lock service, witness, ...) that help to decide whether a partition may run
-resources. The current state comes from the local manager. The DC knows the most, because it is the node that queries
-the arbiters.
+resources. Each either votes, can veto, or postpones failover. The current state comes from the local manager, the
+node's main daemon. The DC knows the most, because it is the node that queries the arbiters.
 
 The table needs no running cluster. It is generated from quorate.toml by the same functions that make the real
 decisions.
@@ -165,7 +165,7 @@ def describe(data: dict[str, Any]) -> str:
         lines.append(f"Tie:        half of the votes is enough with {data['tie_breaker']}")
     lines.append(f"DC:         {data['dc'] or 'none'}" + (" (it asks)" if data["dc"] == data["node"] else ""))
     if data["deliberating"]:
-        lines.append("Moment:     a node is lost and an arbiter's word is awaited; nothing is begun")
+        lines.append("Moment:     a node is lost and an arbiter's answer is awaited; nothing is started")
     for permission, reason in data["missing"]:
         lines.append(f"Missing:    {permission}: {reason}")
     lines.append("")
@@ -177,7 +177,7 @@ def describe(data: dict[str, Any]) -> str:
             lines.append(f"  {row['detail']}")
     for name in data["postponed"]:
         decision = data["words"].get(name, "")
-        wait_reason = "a person has said no" if decision == "no" else "it waits for time or for a person's word"
+        wait_reason = "a person has said no" if decision == "no" else "it waits for time or for a person's decision"
         lines.append(
             f"Postponed:  {name} is not taken over yet, {wait_reason}; `quorate takeover now {name}` or `quorate takeover no {name}`"
         )
@@ -198,13 +198,13 @@ def _state(row: dict[str, Any], data: dict[str, Any]) -> str:
         return "waits" if data["postponed"] else "nothing to postpone"
     last = row["last"]
     if row["word"] == "granted" and row["counts"]:
-        return f"granted to this side, for {row['left_ms'] / 1000:.1f} s more unless renewed" + (
+        return f"granted to this partition, for {row['left_ms'] / 1000:.1f} s more unless renewed" + (
             "; SILENT at the last question" if last == "silent" else ""
         )
     if row["counts"] and last == "objects":
-        return "OBJECTS to this node, and not to another of this side: the side keeps its rights"
+        return "OBJECTS to this node, and not to another of this partition: the partition keeps its rights"
     if row["counts"] and last != "silent":
-        return "nothing against this side"
+        return "nothing against this partition"
     if not last:
         return row["word"] or ("not asked by this node" if data["dc"] != data["node"] else "not asked yet")
     holder = f" by {row['holder']}" if last == "held" and row["holder"] else ""

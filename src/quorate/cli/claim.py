@@ -54,16 +54,16 @@ class _ClaimCommand(click.Command):
     type=click.FloatRange(0),
     default=0.0,
     metavar="SECONDS",
-    help="Wait so long for the claim.",
+    help="Wait this long for the claim.",
 )
 @click.option(
     "--for",
     "for_seconds",
     type=click.IntRange(5, 30 * 86400),
     metavar="SECONDS",
-    help="The claim expires after so long. With a COMMAND it lasts at least so long, so that no node runs the command again meanwhile.",
+    help="The claim expires after this time. With a COMMAND it lasts at least this long, so that no node runs the command again meanwhile.",
 )
-@click.option("--release", is_flag=True, help="Give the claim back.")
+@click.option("--release", is_flag=True, help="Release the claim.")
 @click.option("--show", is_flag=True, help="Only say which node has the claim.")
 @click.option("-q", "--quiet", is_flag=True, help="Say nothing if somebody else has the claim.")
 @click.option(

@@ -1,4 +1,8 @@
-"""`quorate console`: who may use the console. What a program wants is on standard output, the rest beside it."""
+"""`quorate console`: opens and closes sessions of the web console.
+
+Output that a script needs goes to standard output, and all other text to standard error. Closed sessions are stored as
+a secret that is replicated to all nodes.
+"""
 
 from __future__ import annotations
 
@@ -61,7 +65,7 @@ def console() -> None:
 
 @console.command("open")
 @click.option(
-    "--user", default="", help="Open it with the rights of this user. Only root may name another user. Default: you."
+    "--user", default="", help="Open it with the permissions of this user. Only root may name another user. Default: you."
 )
 @click.option(
     "--scope",
@@ -90,7 +94,7 @@ def open_(user: str, scope: Scope) -> int:
     if reply.authority:
         base = reply.url.partition("/enter")[0]
         click.echo(
-            f"The browser asks no more if it knows the cluster's authority, {base}/authority.pem:\n  {reply.authority}",
+            f"The browser stops asking if it trusts the cluster's certificate authority, {base}/authority.pem:\n  {reply.authority}",
             err=True,
         )
     return 0
@@ -154,6 +158,6 @@ def distribute(secret: Secret) -> None:
     problems = {node: answer.problem for node, answer in outcome.answers.items() if answer.problem}
     away = sorted(node for node, answer in outcome.answers.items() if answer.reason == peer_requests.NOT_UP.code)
     if away:
-        click.echo(f"{', '.join(away)}: not up; told when it comes back", err=True)
+        click.echo(f"{', '.join(away)}: offline; will be updated when it comes back", err=True)
     if failed := [f"{node}: {problem}" for node, problem in sorted(problems.items()) if node not in away]:
         raise CommandFailed(Exit.ERROR, f"Not all nodes have it: {'; '.join(failed)}")

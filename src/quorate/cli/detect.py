@@ -150,10 +150,10 @@ async def _run_alarm(argv: Sequence[str], outcome: _Outcome) -> None:
     try:
         result = await ProbePrograms().run(argv, _ALARM_TIMEOUT_S, environment)
     except ProbeError as error:
-        click.echo(f"the alarm was not told: {error}", err=True)
+        click.echo(f"the alarm program failed: {error}", err=True)
         return
     if result.code:
-        click.echo(f"the alarm was not told: {argv[0]}: exit {result.code}", err=True)
+        click.echo(f"the alarm program failed: {argv[0]}: exit {result.code}", err=True)
 
 
 def _write_metrics(path: str | None, outcome: _Outcome) -> None:

@@ -1,7 +1,9 @@
 """The command `quorate disk`: creates, shows and checks a quorum disk, and writes a poison pill to a node (for the
 fence agent).
 
-A poison pill (`Letter` in the code) is a message in a node's slot on the disk that tells the node to self-fence.
+A quorum disk is a shared block device, like SBD's, and is one kind of *arbiter* (a third party that helps to decide
+which partition continues). Each node has a *slot* on it for its heartbeat record. A poison pill is a message in a
+node's slot that tells the node to self-fence; the JSON output and the options call it a "letter".
 """
 
 from __future__ import annotations
@@ -87,7 +89,7 @@ def init(config: str | None, arbiter: str, device: str | None, force: bool, add:
             added = disk_setup.add_slots(context.path, context.settings.cluster, context.nodes, context.keys)
             click.echo(f"slots were added for: {', '.join(map(context.name, added)) or 'nobody, all have one'}")
             if added:
-                click.echo("next: start quorate anew on the nodes that were there before, one after the other")
+                click.echo("next: restart quorate on the nodes that were there before, one after the other")
         elif slot is not None:
             node = context.settings.id_of(slot)
             if node is None:
@@ -231,7 +233,7 @@ def _format_slot(slot: dict[str, Any]) -> str:
     watchdog = f"watchdog {slot['watchdog_ms']} ms" if slot["watchdog_ms"] else "no watchdog is armed"
     pill_note = ""
     if slot.get("letter", {}).get("open"):
-        pill_note = f"; a letter from {slot['letter']['by']} waits: {slot['letter']['how']}"
+        pill_note = f"; a poison pill from {slot['letter']['by']} waits: {slot['letter']['how']}"
     return f"{head}, sequence {slot['sequence']}{age}, {manager}, {watchdog}{pill_note}"
 
 

@@ -141,7 +141,7 @@ def dot(as_svg: bool, file: str | None, output: str | None) -> None:
     result = schedule(root, evaluation_time(call, root, file))
     if as_svg and len(result.graph.synapses) > ACTIONS_MAX:
         click.echo(
-            f"quorate: {len(result.graph.synapses)} actions make no picture (at most {ACTIONS_MAX}); without --svg the "
+            f"quorate: {len(result.graph.synapses)} actions are too many for a picture (at most {ACTIONS_MAX}); without --svg the "
             "graph comes as text",
             err=True,
         )

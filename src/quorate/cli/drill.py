@@ -52,7 +52,7 @@ from quorate.tools.node_files import read_settings
 from quorate.tools.staging import ask_confirmation
 
 LIMIT_SECONDS, HARD_LIMIT_SECONDS = 300, 900
-REFUSED, NOT_DONE = 1, 2  # exit codes
+REFUSED, NOT_DONE = 1, 2
 
 
 class DrilledCluster(msgspec.Struct, frozen=True):
@@ -93,7 +93,7 @@ class DrilledCluster(msgspec.Struct, frozen=True):
     "--ask",
     "program",
     metavar="PROGRAM",
-    help="Measure with this command. It must end with 0 when the service answers.",
+    help="Measure with this command. It must exit with 0 when the service answers.",
 )
 @click.option(
     "--report",
@@ -209,7 +209,7 @@ def _run_drill(
         for line in text.format_check(check_result):
             click.echo(one_line(line))
         return _refuse(
-            [f"{service.id} would perhaps not start on {target or 'any other node'}; mend what is named above"]
+            [f"{service.id} might not start on {target or 'any other node'}; fix the problems above"]
         )
     plan = _with_predictions(
         cluster, DrillPlan(service=service, home=home, target=destination, is_hard=is_hard, limit_s=limit_s)
@@ -363,7 +363,7 @@ def _execute_drill(
     client = ProbingClient(_virtual_ips(cluster.cib, plan.service), check_result.ports, program)
     is_measured = client.start()
     if not is_measured and program:
-        return _refuse([f"`{program}` fails while {plan.service.id} runs; it must end with 0 when the service answers"])
+        return _refuse([f"`{program}` fails while {plan.service.id} runs; it must exit with 0 when the service answers"])
     record = msgspec.structs.replace(record, client=client.name if is_measured else "")
     nodes = tuple(node.name for node in cluster.status.nodes if node.manager)
     drills.broadcast_update(cluster.environ, DrillRecord(drills=(record,)), nodes)

@@ -1,7 +1,8 @@
 """`quorate explain`: explains the current state of a resource (`tools/explain`), or a past incident from a node's
 recording.
 
-A recording holds the inputs of a node's manager. It consists of segments, one per file.
+A recording holds the inputs of a node's manager, its main daemon. It consists of segments, one per file. An incident is
+a chain of events from a first cause to the cluster's response.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
     from quorate.analysis.replay.sources import FoundRecordings, RecordingSegment
     from quorate.tools.history.incidents.grouping import Incident
 
-LAST = "last"
+LAST = "last"  # the value of --incident if no time is given
 
 
 def find_incident(segments: Sequence[RecordingSegment], at_ns: int | None, resource: str | None) -> Incident | None:

@@ -52,7 +52,8 @@ def explain(resource: str | None, node: str | None, as_json: bool, file: str | N
             raise CommandFailed(Exit.INSUFFICIENT_PRIV, in_words(say("cluster.nodes-hidden")))
         if resource is None:
             from quorate.tools.explain.overview import (
-                format_overview,  # with the doctor, which the other answers do not need
+                # imported late, because it loads the doctor's checks, which the other answers do not need
+                format_overview,
             )
 
             click.echo(format_overview(root, now, reply, as_json))

@@ -1,4 +1,8 @@
-"""`quorate fronts`: start the process that serves exported volumes."""
+"""`quorate fronts`: start the process that holds this node's volume exports.
+
+A *front* is a volume export: the device between a volume on shared disks and its iSCSI targets. The *keeper* is the
+background process that holds all fronts of the node.
+"""
 
 from __future__ import annotations
 

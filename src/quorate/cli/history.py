@@ -1,7 +1,7 @@
 """The command `quorate history [list | show | diff | restore]`.
 
-It shows, compares and restores earlier configurations. A fork is a configuration that a node had but the cluster did
-not adopt.
+It shows, compares and restores earlier configurations, which each node keeps in its state directory. A *fork* is a
+configuration that a node had but the cluster did not adopt.
 """
 
 from __future__ import annotations
@@ -279,7 +279,7 @@ def drills(config: str | None) -> int:
         raise CommandFailed(Exit.INSUFFICIENT_PRIV, f"The record of drills cannot be read: {error.strerror}") from None
     echo(
         [text.format_drill(drill) for drill in past_drills]
-        or ["No takeover was tried yet; `quorate drill SERVICE` does it"]
+        or ["No failover was tested yet; `quorate drill SERVICE` does it"]
     )
     return 0
 

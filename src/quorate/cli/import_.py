@@ -202,6 +202,7 @@ def _missing_agents(cib: Cib) -> Iterator[Difference]:
 
 
 def told(plan: ImportPlan) -> Iterator[str]:
+    """Yield the lines that say what was read, what will differ, and what must be fixed."""
     settings = plan.conversion.settings
     names = " ".join(node.name for node in settings.nodes)
     services = sum(
@@ -216,7 +217,7 @@ def told(plan: ImportPlan) -> Iterator[str]:
         yield from (f"  {note}" for note in plan.notes)
     problems = [*_configuration_problems(plan)]
     if problems:
-        yield "\nTo be mended, there or here:"
+        yield "\nTo be fixed, in the old cluster or here:"
         yield from (f"  {problem}" for problem in problems)
 
 
@@ -254,7 +255,7 @@ def write(plan: ImportPlan, target: Path, forced: bool) -> Sequence[str]:
         steps.write_settings(settings, target, plan.conversion.text, plan.key)
     except OSError as error:
         raise CommandFailed(
-            Exit.CANTCREAT, f"{error.filename or target} cannot be written ({error.strerror}); take it back with --undo"
+            Exit.CANTCREAT, f"{error.filename or target} cannot be written ({error.strerror}); revert it with --undo"
         ) from None
     key = f", {settings.key_file}" if plan.key else ""
     return [
@@ -268,5 +269,5 @@ def _format_steps(plan: ImportPlan) -> Iterator[str]:
     if plan.key is None and plan.conversion.settings.engine == "heartbeat":
         rows.append(("quorate keygen", f"on one node; copy {plan.conversion.settings.key_file} to the others"))
     rows += [(f"quorate import {name}", text) for name, text in STEPS.items() if name != "files"]
-    yield "\nThe way, in this order; each step of the import is taken back by the same words with --undo:"
+    yield "\nThe steps, in this order; each step of the import is reverted by the same command with --undo:"
     yield from (f"  {number}. {command:<24}{text}" for number, (command, text) in enumerate(rows, start=1))

@@ -1,5 +1,6 @@
 """`quorate join`: makes this machine a cluster node, with the files of a node on which `quorate invite` runs.
 
+The inviting node shows a one-time *code*, which authenticates the connection, and sends its quorate.toml as an *offer*.
 `plan_join` decides which node this is, what its quorate.toml will contain, and whether anything forbids writing it. The
 inviting node learns the result before it sends the key. A file that is replaced is kept as NAME.old. Nothing is
 started.
@@ -59,7 +60,7 @@ def plan_join(offer: enrolment.Configuration, options: Wishes, is_local: Callabl
         node = options.node or _local_node_name(source, offer.invited, is_local, uname)
         if source.id_of(node) is None:
             names = ", ".join(member.name for member in source.nodes)
-            raise CommandFailed(Exit.NOSUCH, f"{node} is no node of cluster {source.cluster}, which has {names}")
+            raise CommandFailed(Exit.NOSUCH, f"{node} is not a node of cluster {source.cluster}, which has {names}")
         text = enrolment.text_for(offer.text, {"node": node, **options.places})
         settings = Settings.parse(text, str(options.target))
     except SettingsError as error:
@@ -127,9 +128,9 @@ def _existing_settings(target: Path) -> Settings | None:
 def _foreign_files(settings: Settings, target: Path, former: Settings | None, keys: tuple[str, ...]) -> Iterator[str]:
     """Yield a description of each existing file that does not belong to this cluster."""
     if former is not None and former.cluster != settings.cluster:
-        yield f"{target} is of cluster {former.cluster}"
+        yield f"{target} belongs to cluster {former.cluster}"
     elif former is None and os.path.lexists(target):
-        yield f"{target} exists and is no usable configuration"
+        yield f"{target} exists and is not a usable configuration"
     key_file = key_path(settings)
     if os.path.lexists(key_file) and not set(installed_fingerprints(settings)) & set(keys):
         yield f"{key_file} holds another key than the cluster's"
@@ -260,7 +261,7 @@ async def _run_exchange(
     except OSError as error:
         problem = f"{error.filename2 or error.filename or target} cannot be written ({error.strerror})"
         await _tell(channel, _refusal(problem))
-        raise CommandFailed(Exit.CANTCREAT, f"{problem}; mend that, and invite this node again") from None
+        raise CommandFailed(Exit.CANTCREAT, f"{problem}; fix that, and invite this node again") from None
     await _tell(channel, enrolment.Written())
     return plan
 

@@ -1,4 +1,8 @@
-"""`quorate key status` and `quorate key reload`: requests to this node's engine, on its own socket."""
+"""`quorate key status` and `quorate key reload`: show and reload the cluster key during a key rotation.
+
+The requests go to this node's *engine*, the process that handles heartbeats and membership, on its own socket. An
+*epoch* is a key's generation number.
+"""
 
 from __future__ import annotations
 
@@ -74,7 +78,7 @@ def format_status(status: engine_control.KeyStatus) -> list[str]:
     if any(peer.holds != newest for peer in reachable_peers):
         lines.append("next: copy the key file to those nodes and run `quorate key reload` there")
     elif status.sends != newest:
-        lines.append("next: wait a moment; then, or if a node stays away, `quorate keygen --finish`")
+        lines.append("next: wait a moment; then, or if a node stays offline, `quorate keygen --finish`")
     elif any(peer.sends != newest for peer in reachable_peers):
         lines.append("next: wait a moment; where it stays so, copy the key file there and run `quorate key reload`")
     else:
@@ -92,4 +96,4 @@ def _ask(path: Path, request: engine_control.ControlRequest) -> engine_control.C
         raise _NoAnswer(str(error)) from None
     except (OSError, ValueError) as error:
         raise _NoAnswer(f"{path}: the engine did not answer ({error}); see its log") from None
-    raise _NoAnswer(f"{path}: the engine ended the connection; is this user root?")
+    raise _NoAnswer(f"{path}: the engine closed the connection; is this user root?")

@@ -1,4 +1,7 @@
-"""`quorate lab`: test clusters on this machine, to rehearse failures with one's own configuration."""
+"""`quorate lab`: runs test clusters on this machine, to rehearse failures with one's own configuration.
+
+Each test cluster is a `Laboratory`, whose nodes are Linux namespaces.
+"""
 
 from __future__ import annotations
 
@@ -134,10 +137,10 @@ engines = click.option(
     show_default=True,
     help="The group layer: the built-in one, or Corosync if it is installed.",
 )
-named = click.option("--name", default=NAME_DEFAULT, show_default=True, help="The name of the laboratory.")
+named = click.option("--name", default=NAME_DEFAULT, show_default=True, help="The name of the test cluster.")
 # --name for commands that act on an existing lab.
 chosen = click.option(
-    "--name", default=NAME_DEFAULT, help=f"The laboratory. Default: {NAME_DEFAULT}, else the only one that is up."
+    "--name", default=NAME_DEFAULT, help=f"The test cluster. Default: {NAME_DEFAULT}, else the only one that is up."
 )
 
 

@@ -1,7 +1,7 @@
 """The `quorate` command, the single entry point for administering quorate itself.
 
-Each subcommand has a module in this package that is imported only when it is used, so that `quorate --help` and a wrong name cost
-nothing. Usage errors end with 64 as in Pacemaker's commands.
+Each subcommand has a module in this package that is imported only when it is used, so that `quorate --help` and a wrong
+name cost nothing. Usage errors exit with 64, as in Pacemaker's commands.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ SUBCOMMANDS: dict[str, tuple[str, str, str]] = {
     "remote": (
         "quorate.cli.remote",
         "run",
-        "Run services on this machine for a cluster of which it is no member.",
+        "Run services on this machine for a cluster of which it is not a member.",
     ),
     "remote-key": ("quorate.cli.remote_key", "remote_key_command", "Make the key file of a remote node."),
     "dot": ("quorate.cli.dot", "dot", "Draw the actions that the cluster would do now."),
@@ -50,7 +50,7 @@ SUBCOMMANDS: dict[str, tuple[str, str, str]] = {
     "usage": (
         "quorate.cli.usage",
         "usage",
-        "Show what each service needs of memory and processors, and whether it fits elsewhere.",
+        "Show how much memory and CPU each service needs, and whether it fits elsewhere.",
     ),
     "links": ("quorate.cli.links", "links", "Show the state of the heartbeat links to each other node."),
     "arbiters": ("quorate.cli.arbiters", "arbiters", "Show the answer of each arbiter."),
@@ -65,7 +65,7 @@ SUBCOMMANDS: dict[str, tuple[str, str, str]] = {
         "Create, list and revoke the tokens of programs for the console.",
     ),
     "answer": ("quorate.cli.answer", "answer", "Answer an alert that asks for a decision."),
-    "takeover": ("quorate.cli.takeover", "takeover", "Start the takeover of a lost node now, or forbid it."),
+    "takeover": ("quorate.cli.takeover", "takeover", "Start the failover from a lost node now, or forbid it."),
     "alert": ("quorate.cli.alert", "alert", "Send a test alert, or another alert."),
     "keygen": ("quorate.cli.keygen", "keygen", "Create the key file of the cluster, or change the key."),
     "key": ("quorate.cli.key", "key", "Show which key each node has, or read the key file again."),
@@ -120,7 +120,7 @@ SUBCOMMANDS: dict[str, tuple[str, str, str]] = {
     ),
     "check": ("quorate.cli.check", "check", "Check quorate.toml and whether this machine fits it."),
     "doctor": ("quorate.cli.doctor", "doctor", "Show what this cluster needs to be safe, and what to do."),
-    "prove": ("quorate.cli.prove", "command", "Play every single fault on this cluster's configuration."),
+    "prove": ("quorate.cli.prove", "command", "Simulate every single fault on this cluster's configuration."),
     "drill": (
         "quorate.cli.drill",
         "drill",
@@ -158,7 +158,7 @@ SUBCOMMANDS: dict[str, tuple[str, str, str]] = {
         "Serve the volumes that two controllers export (an agent starts this).",
     ),
     "disk": ("quorate.cli.disk", "disk", "Create, show and check a quorum disk."),
-    "demo": ("quorate.cli.demo", "demo", "Show a takeover on this machine: start three nodes, kill the active one."),
+    "demo": ("quorate.cli.demo", "demo", "Show a failover on this machine: start three nodes, kill the active one."),
     "lab": ("quorate.cli.lab", "lab", "Run test clusters on this machine, to rehearse failures."),
     "replay": (
         "quorate.cli.replay",

@@ -1,8 +1,9 @@
-"""Generate man pages and completions for bash, zsh and fish from the same tables that parse the commands' options.
+"""Generates man pages and completions for bash, zsh and fish from the same tables that parse the commands' options.
 
-`python -m quorate.cli.man_pages DIRECTORY` writes them below DIRECTORY as they are installed (`share/` in the checkout). What
-is not in a table is not in them: options of Pacemaker's commands (`options.Table`), levels and commands of the shell
-(`shell/levels`), subcommands of `quorate`; Corosync's commands have their usage text only.
+`python -m quorate.cli.man_pages DIRECTORY` writes them below DIRECTORY as they are installed (`share/` in the
+checkout). The sources are the options of Pacemaker's commands (`OptionTable`), the levels and commands of the crm shell
+(`shell/levels`), and the subcommands of `quorate`. Anything that is not in one of these tables is not documented. For
+Corosync's commands, only their usage text is available.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""`quorate node`: list the cluster's nodes, and add, replace, remove or rename them while it runs."""
+"""`quorate node`: list the cluster's nodes, and add, replace, remove or rename them while it runs.
+
+`Agreed` is the part of quorate.toml that all nodes share. Each command builds a changed copy of it, and `propose` asks
+the cluster to commit that.
+"""
 
 from __future__ import annotations
 

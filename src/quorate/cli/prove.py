@@ -54,7 +54,7 @@ def exit_code(inputs: Inputs, proof: Proof) -> int:
 @click.command(
     context_settings={"help_option_names": ["-h", "--help"]},
     epilog="Exit codes, as of `quorate doctor`: 0 every fault is survived, perhaps after an outage; 1 two faults at once would stop "
-    "services for good; 2 one fault does, or a service would run twice; 3 nothing like that was found, but not everything could be played.",
+    "services for good; 2 one fault does, or a service would run twice; 3 nothing like that was found, but not everything could be simulated.",
 )
 @click.option(
     "--config",
@@ -69,9 +69,9 @@ def exit_code(inputs: Inputs, proof: Proof) -> int:
 )
 @click.option("-v", "--verbose", is_flag=True, help="Show every fault.")
 @click.option(
-    "--pairs", "in_pairs", is_flag=True, help="Play pairs of faults, one soon after the other. This takes minutes."
+    "--pairs", "in_pairs", is_flag=True, help="Simulate pairs of faults, one soon after the other. This takes minutes."
 )
-@click.option("--show", "case", metavar="CASE", help="Play one fault again, and show its time line.")
+@click.option("--show", "case", metavar="CASE", help="Simulate one fault again, and show its timeline.")
 @click.option(
     "--against",
     "old",
@@ -79,7 +79,7 @@ def exit_code(inputs: Inputs, proof: Proof) -> int:
     help="Show which faults end better or worse than with the configuration in this file.",
 )
 @click.option(
-    "--svg", "picture", metavar="FILE", help="Also write a picture: faults by services, or with --show a time line."
+    "--svg", "picture", metavar="FILE", help="Also write a picture: faults by services, or with --show a timeline."
 )
 @click.option("--json", "is_json", is_flag=True, help="Print JSON.")
 def command(

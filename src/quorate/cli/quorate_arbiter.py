@@ -37,7 +37,7 @@ def load(path: Path) -> ArbiterConfig:
     except FileNotFoundError:
         what, remedy = "there is no such file", "make one with `quorate-arbiter init`"
     except OSError as error:
-        what, remedy = f"cannot be read ({error.strerror})", "correct its rights or its place"
+        what, remedy = f"cannot be read ({error.strerror})", "correct its permissions or its path"
     else:
         return config.parse(data, str(path))
     raise SettingsError([Mistake(source=str(path), line=0, key="", what=what, remedy=remedy)])
@@ -121,7 +121,7 @@ def _errors(configuration: ArbiterConfig) -> Iterator[str]:
         try:
             server.bind(address, 0).close()
         except OSError as error:
-            yield f"{key}.address: {address} is no address of this machine ({error.strerror}); choose one that `ip address` shows"
+            yield f"{key}.address: {address} is not an address of this machine ({error.strerror}); choose one that `ip address` shows"
     state_dir = Path(configuration.state_dir)
     parent = next((directory for directory in (state_dir, *state_dir.parents) if directory.exists()), Path("/"))
     if configuration.store == "sqlite" and not os.access(parent, os.W_OK | os.X_OK):
@@ -135,13 +135,13 @@ def _warnings(configuration: ArbiterConfig) -> Iterator[str]:
         if problem:
             yield f"listen: {problem}"
     if listen.insecure and not listen.certificate:
-        yield "listen.insecure: tokens can be read on the way; give certificate and key"
+        yield "listen.insecure: tokens can be read in transit; give certificate and key"
     etcd = configuration.etcd
     if etcd.user and any(
         urlsplit(endpoint).scheme == "http" and not _is_loopback(urlsplit(endpoint).hostname or "")
         for endpoint in etcd.endpoints
     ):
-        yield "etcd.endpoints: the password can be read on the way; use https"
+        yield "etcd.endpoints: the password can be read in transit; use https"
     for key, path in (
         ("listen.key", listen.key),
         ("etcd.password_file", etcd.password_file),
@@ -177,8 +177,7 @@ def _is_loopback(host: str) -> bool:
 )
 def init(path: Path, client: str, address: str, state_dir: str, names: tuple[str, ...]) -> int:
     """Write a first configuration with one client to PATH, create a certificate beside it unless one exists, and create
-    an empty store
-    that records that nothing has been granted before.
+    an empty store that records that nothing has been granted before.
     """
     if path.exists():
         click.echo(f"error: {path}: exists already; remove it first or give another name", err=True)

@@ -1,6 +1,7 @@
 """The command `quorate-witness`, with the subcommands run, check, example, token and show.
 
-The exit codes are Pacemaker's: 0 success, 1 failure, 64 usage, 78 configuration.
+The witness is a third party that gives its *grant* (the right to continue) to one partition of a split cluster, and
+cuts the power of the other nodes. The exit codes are Pacemaker's: 0 success, 1 failure, 64 usage, 78 configuration.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ def load(path: Path) -> WitnessConfig:
     else:
         if not mode & 0o077:
             return config.parse(data, str(path))
-        problem, remedy = "others may read it, and it names power switches", f"chmod 600 {path}"
+        problem, remedy = "others may read it, and it describes fence devices", f"chmod 600 {path}"
     raise SettingsError([Mistake(source=str(path), line=0, key="", what=problem, remedy=remedy)])
 
 
@@ -77,7 +78,7 @@ def run(path: Path) -> int:
         click.echo(f"error: {error}", err=True)
     except OSError as error:
         click.echo(
-            f"error: {path}: cannot begin: {error.strerror or error}; choose another address, port or state_dir",
+            f"error: {path}: cannot start: {error.strerror or error}; choose another address, port or state_dir",
             err=True,
         )
     return ExitCode.ERROR
@@ -122,7 +123,7 @@ def _warnings(configuration: WitnessConfig) -> Iterator[str]:
     for cluster in configuration.clusters:
         without_device = [node.name for node in cluster.nodes if not node.power]
         if without_device:
-            yield f"cluster {cluster.name}: no power switch for {', '.join(without_device)}: the witness cannot cut them"
+            yield f"cluster {cluster.name}: no fence device for {', '.join(without_device)}: the witness cannot cut them"
 
 
 @witness.command()

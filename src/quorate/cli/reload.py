@@ -1,7 +1,7 @@
 """The command `quorate reload`: switches this node to the installed version of quorate while its services keep running.
 
-The command tries the installed files, waits for a good moment (`reload_lock`), and asks the supervisor, which does the work
-(`supervisor/succession`).
+The command tests the installed files, waits until a reload is safe (`reload_lock`), and asks the supervisor to do the
+work (`supervisor/succession`). The supervisor is the parent of the node's other processes.
 """
 
 from __future__ import annotations
@@ -119,10 +119,10 @@ def _request_reload(run: Path, pid: int) -> tuple[str, ...]:
             if status.step != step:
                 step, since = status.step, clock.now()
         if not _is_running(pid):
-            raise ReloadFailed("quorate has ended on this node meanwhile: see its log")
+            raise ReloadFailed("quorate has exited on this node meanwhile: see its log")
         time.sleep(_POLL_SECONDS)
     raise ReloadFailed(
-        f"The reload has not gone on for {_STEP_TIMEOUT_NS // SECOND} s ({step or 'the supervisor does not answer'}): see the log"
+        f"The reload has made no progress for {_STEP_TIMEOUT_NS // SECOND} s ({step or 'the supervisor does not answer'}): see the log"
     )
 
 

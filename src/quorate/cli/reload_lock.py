@@ -130,7 +130,7 @@ class ReloadLock:
         )
 
     def _busy_reason(self) -> str:
-        """Return a reason for waiting if the cluster does not become idle within `_IDLE_MS`, and "" if it does."""
+        """Return a reason for waiting if the cluster does not become idle within `_IDLE_WAIT_MS`, and "" if it does."""
         idle = self._ask(protocol.WaitIdle(serial=1, timeout_ms=_IDLE_MS))
         return (
             ""

@@ -1,6 +1,7 @@
 """`quorate replay`: replays the recorded inputs of each node's manager, and shows what the node knew at a given moment.
 
-A recording consists of segments, one per file.
+The manager is a node's main daemon, a deterministic state machine that turns events into effects. A recording consists
+of segments, one per file.
 """
 
 from __future__ import annotations
@@ -103,7 +104,7 @@ def run_command(player: Player, argv: Sequence[str]) -> tuple[int, str]:
     """
     if argv[0] not in READ_ONLY_COMMANDS or any(map(_is_active_option, argv)):
         raise CommandFailed(
-            Exit.USAGE, f"{' '.join(argv)!r} does not only look; these do: {', '.join(READ_ONLY_COMMANDS)}"
+            Exit.USAGE, f"{' '.join(argv)!r} is not read-only; these commands are: {', '.join(READ_ONLY_COMMANDS)}"
         )
     output = io.StringIO()
     wall = player.wall_ns / SECOND
@@ -139,7 +140,7 @@ def _knowledge_lines(player: Player, steps: Sequence[ReplayedEvent]) -> Iterator
     )
     log_lines = list(_format_recent_log(player, steps))
     if log_lines:
-        yield from ("", "What it said in the last seconds:", *log_lines[-LOG_LINES_MAX:])
+        yield from ("", "What it logged in the last seconds:", *log_lines[-LOG_LINES_MAX:])
 
 
 def _format_denied_permissions(situation: Situation) -> Iterator[str]:
@@ -171,7 +172,7 @@ def _format_recent_log(player: Player, steps: Sequence[ReplayedEvent]) -> Iterat
 
 
 STATE_DEFAULT = "/var/lib/quorate"
-SILENT_NS = 30 * SECOND
+SILENT_NS = 30 * SECOND  # a recording that ends this long before the requested moment gets a warning
 _STEPS_KEPT = 2_000
 
 
@@ -210,7 +211,7 @@ def lines(path: Path, at: str | None, only: str | None, command: str | None) -> 
                 (yield from _format_node(segment, moment_ns, command, is_last=segment is recordings.films[node][-1]))
             )
     if not any(replayed):
-        raise CommandFailed(Exit.DATAERR if replayed else Exit.NOSUCH, "no recording of that time can be played")
+        raise CommandFailed(Exit.DATAERR if replayed else Exit.NOSUCH, "no recording of that time can be replayed")
 
 
 def _resolve_time(recordings: FoundRecordings, at: str | None, only: str | None) -> tuple[str, int]:
@@ -250,11 +251,11 @@ def _format_node(
     """Yield the output for one node, and return whether its recording could be replayed."""
     opening = segment.opening
     if opening.release != __version__:
-        yield f"== {opening.node}: recorded by release {opening.release}, played by {__version__}: what it would do may differ"
+        yield f"== {opening.node}: recorded by release {opening.release}, replayed by {__version__}: what it would do may differ"
     try:
         player = Player(segment)
     except CheckpointError as error:
-        yield f"== {opening.node}: {segment.name} cannot be played: {error}"
+        yield f"== {opening.node}: {segment.name} cannot be replayed: {error}"
         return False
     steps: deque[ReplayedEvent] = deque(player.steps(until_ns), maxlen=_STEPS_KEPT)
     yield f"== {opening.node} at {terminal.format_time_of_day(player.wall_ns)}: {format_exactness(player)}"
@@ -282,6 +283,7 @@ def _split_command(command: str) -> list[str]:
 
 
 def format_exactness(player: Player) -> str:
+    """Return a line that says whether the replay had the same effects as the recorded run."""
     if player.differing:
         return f"NOT EXACT: {player.differing} of {player.events} events have other effects than they had then"
     return f"exact, each of {player.events} events has the effects that it had then"

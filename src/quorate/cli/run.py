@@ -1,4 +1,4 @@
-"""`quorate run`: start the supervisor of this node."""
+"""`quorate run`: start this node's supervisor, the process that starts and watches all other quorate processes."""
 
 from __future__ import annotations
 

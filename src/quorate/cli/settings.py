@@ -1,4 +1,8 @@
-"""`quorate settings`: show the settings that the nodes share, and resolve files that differ from them."""
+"""`quorate settings`: show the settings that the nodes share, and resolve files that differ from them.
+
+The *agreed* settings are the part of quorate.toml that the cluster has committed for all nodes. Each node also keeps a
+copy in its own file, which somebody may have edited.
+"""
 
 from __future__ import annotations
 
@@ -70,7 +74,7 @@ def _diff(config: str | None) -> int:
         click.echo(f"warning: {name}: {problem}", err=True)
     if differ:
         click.echo(
-            "`quorate settings adopt NODE` makes a file the cluster's; `quorate settings discard` writes the files anew."
+            "`quorate settings adopt NODE` makes a file the cluster's; `quorate settings discard` rewrites the files."
         )
     return Exit.ERROR if differ else Exit.OK
 
@@ -106,7 +110,7 @@ def discard(cluster: ChangedCluster, options: ChangeOptions) -> int:
     if code == Exit.OK:
         click.echo("Nothing to do: every file says what was agreed.")
         return Exit.OK
-    if options.dry_run or not ask_confirmation(options, "Write these files anew?"):
+    if options.dry_run or not ask_confirmation(options, "Rewrite these files?"):
         return Exit.OK
     cluster.write_files()
     click.echo("Written.")

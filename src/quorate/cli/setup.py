@@ -42,7 +42,7 @@ class SetupResult(msgspec.Struct):
 
 
 class SetupWork(msgspec.Struct, frozen=True):
-    """Installs and removes links and units below `root`. With `dry`, it only reports what it would do."""
+    """Installs and removes links and units below `root`. With `dry_run`, it only reports what it would do."""
 
     root: Path = Path("/")
     dry: bool = False
@@ -158,7 +158,7 @@ def setup(dry_run: bool, remove: bool, quiet: bool, root: Path) -> int:
             _reload_systemd(root)
         accounts_to_create = [] if remove else missing_accounts(root)
     except PermissionError as error:
-        message = f"{error.filename}: cannot be changed by this user; run it as root (`--dry-run` needs no rights)"
+        message = f"{error.filename}: cannot be changed by this user; run it as root (`--dry-run` needs no privileges)"
         return fail(Exit.INSUFFICIENT_PRIV, message)
     except (OSError, subprocess.CalledProcessError) as error:
         return fail(Exit.ERROR, f"{error}")
@@ -221,6 +221,7 @@ def _print_conflicts(result: SetupResult, install_prefix: Path, root: Path) -> N
 
 
 def _owners(paths: list[Path], root: Path) -> dict[Path, str]:
+    """Return, for each path, a description of the package or program that owns it."""
     owners = {}
     database = root / "var/lib/dpkg"
     if paths and database.is_dir() and shutil.which("dpkg-query"):

@@ -1,4 +1,7 @@
-"""`quorate simulate`: runs one of the simulator's campaigns, selected by an option."""
+"""`quorate simulate`: runs one of the simulator's campaigns, selected by an option.
+
+A campaign runs many simulated clusters, each with its own seed, against one kind of random workload or faults.
+"""
 
 from __future__ import annotations
 

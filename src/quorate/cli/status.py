@@ -1,4 +1,4 @@
-"""`quorate status`: members, quorum and the rights of this node."""
+"""`quorate status`: shows the members, the quorum, and what this node is allowed to do."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""The command `quorate stop`: asks the local manager for a clean shutdown of this node or of another node."""
+"""The command `quorate stop`: asks the local manager (the node's main daemon) for a clean shutdown of this node or of
+another node.
+"""
 
 from __future__ import annotations
 
@@ -67,8 +69,8 @@ def stop(config: str | None, node: str | None, timeout_s: int, force: bool) -> i
 
 
 def confirm_stop(path: Path, node_settings: settings.Settings, leaving: str, forced: bool, timeout_s: int) -> bool:
-    """Return whether to stop the node `leaving`: either no quorum or service would be lost, or the user confirms or
-    forces the stop.
+    """Return whether to stop `node`: either no quorum or service would be lost, or the user confirms or forces the
+    stop.
 
     Raises NotRunning.
     """

@@ -1,7 +1,7 @@
 """The `quorate storage` command group, with its subcommands `create`, `status` and `give-back`.
 
 A storage set is a RAID array on disks that two controllers share, with its volumes and exports. Each set has a home
-controller, where it normally runs. The commands that change an existing set are in `changing`.
+controller, where it normally runs. The commands that change an existing set are in `storage_changes`.
 """
 
 from __future__ import annotations

@@ -211,7 +211,7 @@ def remove_volume(name: str, volume: str, dry_run: bool, yes: bool) -> int:
         state = find_set_state(backend, name, call.now())
     final_notes = [
         f"The data is still there. To bring it back: quorate storage add-volume {state.storage_set.name} {volume}",
-        f"To delete it for ever, on the controller that serves {state.storage_set.name}: "
+        f"To delete it permanently, on the controller that serves {state.storage_set.name}: "
         f"lvremove {layout.volume_group_name(state.storage_set.name)}/{volume}",
     ]
     if share := next((share for share in state.storage_set.shares if share.name == volume), None):
@@ -310,7 +310,7 @@ def delete(name: str, dry_run: bool, yes: bool) -> int:
     volumes.check_can_stop(state)
     final_notes = [
         "The data is still on the disks. The set comes back if you create it with the same disks and volumes.",
-        f"To erase it for ever: mdadm --zero-superblock {' '.join(state.storage_set.disks)}",
+        f"To erase it permanently: mdadm --zero-superblock {' '.join(state.storage_set.disks)}",
     ]
     return remove_resources(
         call, with_dependents(root, state.storage_set.resource), final_notes, dry_run=dry_run, yes=yes

@@ -97,7 +97,7 @@ def restore(file: Path, config: str | None) -> int:
         previous_backup = state_dir / f"store-before-{int(time.time())}.json"
         backups.write(previous_backup, data)
         backups.restore(connection, values)
-    click.echo(f"{plural(len(values), 'key')} restored from {file}. The values of before are in {previous_backup}")
+    click.echo(f"{plural(len(values), 'key')} restored from {file}. The previous values are in {previous_backup}")
     return 0
 
 

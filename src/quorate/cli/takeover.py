@@ -44,4 +44,4 @@ def takeover(said: tuple[str, str], force: bool, config: str | None) -> int:
         client="quorate takeover",
         forced=force,
     )
-    return send_request(config, request, f"{decision}: taken to the log")
+    return send_request(config, request, f"{decision}: recorded in the cluster's log")

@@ -1,4 +1,4 @@
-"""`quorate token`: create, list and revoke the tokens with which programs use the console."""
+"""`quorate token`: create, list and revoke the tokens with which programs use the web console."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def token() -> None:
 
 @token.command()
 @click.argument("name")
-@click.option("--user", required=True, help="The program has the rights of this user.")
+@click.option("--user", required=True, help="The program has the permissions of this user.")
 @click.option(
     "--scope", type=click.Choice(get_args(Scope)), default="read", show_default=True, help="Allow no more than this."
 )

@@ -1,7 +1,8 @@
 """`quorate update [--plan]` and `quorate update status | resume | abandon`: a rolling update of the nodes' packages.
 
-The command only plans and watches. The cluster executes the run, so it continues if this program, its terminal or its
-machine goes away.
+A *run* is one update of all nodes, and a *turn* is one node's part of it. A *survey* lists what a node would install,
+and the *updater* is the process on each node that installs it. The command only plans and watches. The cluster executes
+the run, so it continues if this program, its terminal or its machine goes away.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ if TYPE_CHECKING:
     from quorate.analysis.update.plan import UpdatePlan
     from quorate.analysis.update.predicted import Prediction
 
-REFUSED, STOPPED, STILL_RUNNING = 1, 2, 3  # exit codes
+REFUSED, STOPPED, STILL_RUNNING = 1, 2, 3
 POLL_SECONDS, CATCH_UP_SECONDS = 0.5, 5.0
 WINDOW_MINUTES_MIN = 10
 _HELP = {"help_option_names": ["-h", "--help"]}
@@ -128,7 +129,7 @@ def _echo(lines: Iterable[str]) -> None:
     "--check",
     callback=_parse_program,
     metavar="PROGRAM",
-    help="Run this on each node when it has its services. It must end with 0.",
+    help="Run this on each node when it has its services. It must exit with 0.",
 )
 @click.option(
     "--timeout",
@@ -305,7 +306,7 @@ def _prediction(plan: UpdatePlan) -> Prediction:
     try:
         return predict_update(read_inputs(None, None), plan, int(time.time()))
     except (NothingToProve, SettingsError) as error:
-        return Prediction(problem=f"the cluster cannot be played: {error}")
+        return Prediction(problem=f"the cluster cannot be simulated: {error}")
 
 
 def _refuse(reasons: Iterable[str]) -> UpdatePlan | None:
@@ -415,7 +416,8 @@ def resume(cluster: UpdatedCluster, no_wait: bool) -> int:
 def abandon(cluster: UpdatedCluster) -> int:
     """End an update. All nodes accept services again.
 
-    A node that installs at the moment completes that, and comes back. Nothing is taken back that was installed."""
+    A node that is installing completes that, and comes back. Installed packages are not rolled back.
+    """
     from quorate.analysis.update import text
 
     cluster.request_change("abandon")

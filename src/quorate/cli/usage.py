@@ -28,7 +28,7 @@ from quorate.tools.staging import report_failures
 
 MEMORY = "memory"  # the attribute name that Pacemaker's documentation uses; values are in MiB
 EXIT_OK, EXIT_WARNING = 0, 1
-NO_DATA_MESSAGE = "No node has told yet what its services need: ask again in a minute"
+NO_DATA_MESSAGE = "No node has reported yet what its services need: ask again in a minute"
 
 
 @click.command(epilog="Exit codes: 0 the services of each node would find enough memory elsewhere; 1 they would not.")

@@ -1,6 +1,8 @@
-"""`quorate what-if`: re-enacts a recorded incident with another setting, and compares the outcomes.
+"""`quorate what-if`: re-enacts a recorded incident in the simulator with another setting, and compares the outcomes.
 
-An outcome says which nodes were fenced, which actions failed, and where the services run afterwards.
+The incident comes from a node's recording of its inputs, as a list of `Fact`s (events). A `Script` holds its external
+events for the simulator. An outcome says which nodes were fenced, which actions failed, and where the services run
+afterwards.
 """
 
 from __future__ import annotations
@@ -124,11 +126,11 @@ def lines(path: Path, text: str, at: str, past_durations: Durations | None = Non
     recording_node, incident = select_incident(found, at, None, None)
     film = segment_at(found.films[recording_node], incident.begins - 1)
     if film is None:
-        raise CommandFailed(Exit.NOSUCH, f"the recording of {recording_node} begins in the midst of the incident")
+        raise CommandFailed(Exit.NOSUCH, f"the recording of {recording_node} begins in the middle of the incident")
     try:
         player = Player(film)
     except CheckpointError as error:
-        raise CommandFailed(Exit.DATAERR, f"{film.name} cannot be played: {error}") from None
+        raise CommandFailed(Exit.DATAERR, f"{film.name} cannot be replayed: {error}") from None
     for _ in player.steps(incident.begins - 1):
         pass
     if player.problem:
@@ -142,7 +144,7 @@ def lines(path: Path, text: str, at: str, past_durations: Durations | None = Non
             Exit.UNSATISFIED,
             f"the incident of {format_date_time(incident.begins)} cannot be re-enacted: {'; '.join(mismatches)}",
         )
-    yield f"The incident of {format_date_time(incident.begins)} was played again in the simulator, with the outcome that it had."
+    yield f"The incident of {format_date_time(incident.begins)} was re-enacted in the simulator, with the outcome that it had."
     yield ""
     modified = msgspec.structs.replace(scenario, configuration=variant.configuration, cib=variant.cib)
     rows = [Row(f"{variant.was or 'default'} (was)", before)]

@@ -1,5 +1,8 @@
-"""The interface through which the console's pages, API and metrics reach the cluster. They do not use the manager's
-socket directly.
+"""The interface through which the web console's pages, API and metrics reach the cluster.
+
+They do not use the socket of the manager (the node's main daemon) directly. A *staged change* is an uploaded
+configuration that is not committed yet. The *effects* of an action or change are what the cluster would do because of
+it. `Proof` is the result of a fault simulation, whereas `Principal.proof` is a credential.
 """
 
 from __future__ import annotations
@@ -40,8 +43,8 @@ class Principal(msgspec.Struct, frozen=True):
 class Refused(Exception):
     """A request was refused, and nothing was done.
 
-    `status` is the HTTP status code, and `rc` is Pacemaker's exit code. `message` is one sentence for the user; if
-    pages show it, it is a localized message with a code. `remedy` says what the user can do.
+    `status` is the HTTP status code, and `rc` is Pacemaker's exit code. `said` is one sentence for the user; if pages
+    show it, it is a localized message with a code. `remedy` says what the user can do.
     """
 
     def __init__(self, status: int, code: str, said: Said, *, remedy: Said = "", rc: int = 1) -> None:

@@ -1,6 +1,7 @@
-"""The implementation of the console's `Cluster` interface that talks to this node's manager.
+"""The implementation of the web console's `Cluster` interface that talks to this node's manager, its main daemon.
 
-The work itself is done in the packages `live`, `reading` and `actions`.
+The work itself is done in the packages `live`, `reading` and `actions`. A *staged change* is an uploaded configuration
+that is not committed yet, and a `Proof` is the result of a fault simulation.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
-"""Imports the console's process along with everything that it would otherwise load lazily.
+"""Imports the web console's process along with everything that it would otherwise load lazily.
 
-The supervisor imports this module before it forks the console, so that the two share these memory pages.
+The supervisor (the parent of the node's processes) imports this module before it forks the console, so that the two
+share these memory pages.
 """
 
 from __future__ import annotations

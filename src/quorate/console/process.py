@@ -1,9 +1,10 @@
-"""The console's process. It drops root privileges, then serves the pages, the API and the metrics to authenticated
+"""The web console's process. It drops root privileges, then serves the pages, the API and the metrics to authenticated
 users.
 
-The supervisor forks it if `[console]` in quorate.toml enables it, and passes it the listening sockets, which outlive
-it. No other process depends on it. It waits for its TLS certificate from the peer RPC service
-(`peer_requests/console`), which also authenticates its users.
+The supervisor (the parent of the node's processes) forks it if `[console]` in quorate.toml enables it, and passes it
+the listening sockets, which outlive it. No other process depends on it. It waits for its TLS certificate from the peer
+RPC service (`peer_requests/console`), which also authenticates its users. `Guard` is the middleware that checks every
+request.
 """
 
 from __future__ import annotations
@@ -100,7 +101,7 @@ class Console:
         )
         return refusal_response(
             request,
-            Refused(500, "internal-error", "The console has made a mistake. The log of this node says more.", rc=70),
+            Refused(500, "internal-error", "The console had an internal error. The log of this node says more.", rc=70),
         )
 
     async def serve(
@@ -230,7 +231,7 @@ def run(settings: Settings, logs: LogForOthers, sockets: Mapping[str, socket.soc
     try:
         unprivileged.drop_privileges(USER, paths.console)
     except OSError as error:
-        log.write("error", "cannot-start", {"error": f"the console: the rights of root cannot be given up: {error}"})
+        log.write("error", "cannot-start", {"error": f"the console: root privileges cannot be dropped: {error}"})
         while True:  # Wait until the settings change. A restart would fail in the same way.
             signal.pause()
     needs = [Need("run", str(paths.run)), Need("run", str(paths.console)), Need("read", str(places.config_path(None)))]

@@ -1,7 +1,8 @@
-"""The console's data model. The API sends these values as JSON, and the pages display them.
+"""The web console's data model. The API sends these values as JSON, and the pages display them.
 
 Within `/api/v1`, fields are only added. They are never renamed, removed or given another meaning. The class docstrings
-appear in the OpenAPI description.
+appear in the OpenAPI description. A field whose name contains `said` normally holds a localized message (a code and
+fields) for the English text beside it. Times are wall-clock seconds.
 """
 
 from __future__ import annotations
@@ -95,10 +96,10 @@ class Failure(msgspec.Struct, frozen=True, kw_only=True):
     interval_ms: int
     code: int
     reason: str
-    said: str = ""
+    said: str = ""  # The agent's exit reason.
     at: int | None = None
     said_reason: Said | None = None
-    told: Said | None = None
+    told: Said | None = None  # `said` as a localized message.
 
 
 class Place(msgspec.Struct, frozen=True, kw_only=True):
@@ -130,7 +131,7 @@ class Resource(msgspec.Struct, frozen=True, kw_only=True):
 class Choice(msgspec.Struct, frozen=True, kw_only=True):
     """A possible answer to a question."""
 
-    word: str
+    word: str  # The answer as the API takes it: "now", "no" or "off".
     text: Text
     confirm: str = ""  # The text that the operator must type to confirm: the node's name.
 
@@ -155,8 +156,8 @@ class Fencing(msgspec.Struct, frozen=True, kw_only=True):
     action: str
     state: Literal["pending", "success", "failed"]
     device: str = ""
-    by: str = ""
-    asked_by: str = ""
+    by: str = ""  # The node that executed it.
+    asked_by: str = ""  # The client that requested it.
     cause: str = ""
     reason: str = ""
     began_at: int
@@ -212,10 +213,10 @@ class Status(msgspec.Struct, frozen=True, kw_only=True):
 
     cluster: str
     node: str
-    version: str
+    version: str  # The version of the CIB.
     at: int
     etag: str
-    verdict: Text
+    verdict: Text  # The most important statement about the cluster's state.
     is_quorate: bool
     votes: int
     expected_votes: int
@@ -303,8 +304,8 @@ class Run(msgspec.Struct, frozen=True, kw_only=True, tag_field="act", tag="run")
 
 
 class Answer(msgspec.Struct, frozen=True, kw_only=True, tag_field="act", tag="answer"):
-    question: str
-    word: str
+    question: str  # The id of the question.
+    word: str  # The `word` of the chosen `Choice`.
     confirm: str = ""
 
 
@@ -353,7 +354,7 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
     """A staged change: the new configuration, and what it would do."""
 
     id: str
-    by: str
+    by: str  # The user who staged it.
     created_at: int
     effects: Effects
     is_stale: bool = False  # The configuration has changed since it was staged.
@@ -371,7 +372,7 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True):
     kind: str
     verdict: Literal["unsafe", "all-down", "stays-down", "at-risk", "outage", "survives", "not-played"]
     faults_at_once: int = 1
-    seconds: float = 0
+    seconds: float = 0  # The longest outage.
     services: tuple[str, ...] = ()
     why: str = ""
     remedy: tuple[str, ...] = ()  # Commands.

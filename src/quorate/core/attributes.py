@@ -25,11 +25,13 @@ from quorate.model.ids import MILLISECOND
 
 NAMES_MAX = 1_000
 TIMER = "attribute:"
-RETRY_MS = 50  # delay before resubmitting an update for which the engine's queue had no space
+RETRY_MS = 50  # delay before resubmitting an update for which the messaging engine's queue had no space
 
 
 class Attributes(ManagerPart):
-    """The manager part that holds back attribute updates that have a delay, and resubmits lost ones."""
+    """The component of the manager (a node's main cluster process) that holds back attribute updates that have a delay,
+    and resubmits lost ones.
+    """
 
     TIMERS = (TIMER,)
 

@@ -1,4 +1,5 @@
-"""Effects: the requests of the manager's state machines. The driver (daemon or simulator) executes them in list order.
+"""Effects: the requests of the state machines of the manager, a node's main cluster process. The driver (daemon or
+simulator) executes them in list order.
 
 Machines inside the manager use `Log` to submit an entry to the replicated log, and `core/manager` turns that into
 traffic for the engine (the membership and messaging process). All other effects go to the driver. Every effect that
@@ -229,7 +230,7 @@ class CallRemote(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     node: str
-    call: int
+    call: int  # the number of this connection, which `RemoteMessageReceived` and `RemoteLost` repeat
     address: str
     port: int
     is_of_machine: bool = False  # `address` may be the name of the node on which a container runs
@@ -275,7 +276,7 @@ class AskArbiter(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class TellFeeder(msgspec.Struct, frozen=True, kw_only=True):
-    """Send these terms to the feeder, which feeds the watchdog.
+    """Send these terms to the feeder, the process that feeds the watchdog.
 
     From now on, the driver checks each start against them (`core/promises/feeding.start_refusal`).
     """
@@ -352,7 +353,7 @@ class Effects(list[Effect]):
 
 
 def agent_reports(errors: str, *, failed: bool, **about: str) -> list[Report]:
-    """Return one report for each line of an agent's error output. `about` identifies the agent, as fields of the
+    """Return one report for each line of an agent's error output. `agent_fields` identifies the agent in the
     "agent-says" message.
     """
     severity = "warning" if failed else "info"

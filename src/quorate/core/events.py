@@ -1,8 +1,9 @@
-"""The events that the manager's state machines handle. Each comes with `now` (BOOTTIME ns) as the second argument of
-`handle`.
+"""The events that the state machines of the manager (a node's main cluster process) handle. Each comes with `now`
+(BOOTTIME ns) as the second argument of `handle`.
 
 Most come from the driver (daemon or simulator), often in answer to an effect of `core/effects`. The others arise inside
-the manager. An entry is an item of the replicated log, and a view is an agreed membership.
+the manager, whose components are called parts. An entry is an item of the replicated log, a view is an agreed
+membership, and the engine is the process that provides membership and messaging.
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ from quorate.model.zones import UTC, Zone
 class StoredState(msgspec.Struct, frozen=True, kw_only=True):
     """The state that was on disk at startup."""
 
+    # the highest epoch that this node has promised, as stored by `SavePromise` or `SaveState`
     promised: int
     position: entries.Position  # the log position after all entries of `journal`
     cib: bytes | None  # None if nothing was stored
@@ -179,11 +181,12 @@ class ClientGone(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ArbiterAnswered(msgspec.Struct, frozen=True, kw_only=True):
+    """An arbiter (an external tie-breaker) has answered an `AskArbiter`, or has stayed silent."""
     answer: ArbiterAnswer
 
 
 class FeederReported(msgspec.Struct, frozen=True, kw_only=True):
-    """The report of the feeder, which feeds the watchdog, has changed."""
+    """The report of the feeder, the process that feeds the watchdog, has changed."""
 
     report: FeederReport
 
@@ -358,6 +361,6 @@ Event = Union[
     StopAsked,
 ]
 Outer = Union[Event, FeederReported, FileRead, RemoteHeard, RemoteLost]  # what a driver sends to the manager
-Inner = Union[Applied, Committed, EntryLost, Situation]
+Inner = Union[Applied, Committed, EntryLost, Situation]  # what arises inside the manager
 # what a part of the manager can receive; engine events arrive without their `FromEngine` wrapper
 Routed = Union[Outer, Inner, group.EngineEvent, HeartbeatRefused, SituationChanged, LetGo, Drained, AnswersDue, Handled]

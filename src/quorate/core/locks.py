@@ -1,9 +1,9 @@
 """The decision logic of the lock service, without I/O: a request and the current time give a reply and the lock's new
 state.
 
-Decided here: when a lease is granted, extended, refused, released or taken over; which token a grant bears; what an older
-configuration may not do any more; what holds after a restart. Not decided here: who may ask, and how it gets
-to the disk before the answer leaves. The service is `quorate.arbiter_servers.lock_service`.
+This module decides when a lease is granted, extended, refused, released or taken over; which token a grant carries;
+what an older configuration may no longer do; and what holds after a restart. Who may ask, and how the state gets to the
+disk before the reply is sent, is up to the service, `quorate.arbiter_servers.lock_service`.
 
 Rules:
 * A lease is active until its duration has passed, counted from the moment of the decision. Meanwhile only its owner may

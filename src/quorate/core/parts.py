@@ -1,9 +1,8 @@
-"""The interface of the state machines (parts) that make up the manager. Each receives events through `handle(event,
-moment)`.
+"""The interface of the state machines (parts) that make up the manager, the node's cluster manager process.
 
-A part declares the events that it handles and the timers that it sets. `manager/router` lists the parts in the order in
-which they receive an event. A part may also offer queries and commands to other parts, such as `Executor.stop_all`.
-Those are plain methods.
+Each part receives events through `handle(event, moment)`, and declares the events that it handles and the timers that
+it sets. `manager/router` lists the parts in the order in which they receive an event. A part may also offer queries and
+commands to other parts, such as `Executor.stop_all`. Those are plain methods.
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ class Moment(msgspec.Struct, frozen=True):
 class ClusterMoment(Moment, frozen=True):
     """The time of an event, and the state of the cluster at that time."""
 
-    wall: int  # the wall-clock time in seconds, as last reported by the driver
+    wall: int  # the wall-clock time in seconds, as last reported by the manager's I/O loop
     state: ReplicatedState  # with the event's log entry already applied
     name_of: Callable[[int], str]  # returns the name for a node ID
 

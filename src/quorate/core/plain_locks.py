@@ -1,11 +1,13 @@
-"""Decision logic of the plain interface: `/lock`, `/unlock` and `/updatelock`, with the fixed replies that small
-scripts expect.
+"""Decision logic of the lock service's plain HTTP interface: `/lock`, `/unlock` and `/updatelock`, with the fixed
+replies that small scripts expect.
 
 It does no I/O. It has a separate lock table, in which the owner is a client's address or configured name and all leases
-have the same length. It differs from the main interface in these ways. There is no token, so an owner may also update
+have the same length.
+
+It differs from the lock service's main interface in these ways. There is no fencing token, so an owner may also update
 an expired lease as long as no other client has taken it, and gets no extension while the recorded state is in doubt. A
-client that takes over an expired lease is informed of that. The interface never arbitrates for a cluster, because it
-has no epoch by which to refuse an outdated partition.
+client that takes over an expired lease is informed of that. The interface never acts as a cluster's tie-breaker,
+because it has no epoch by which to refuse an outdated partition.
 """
 
 from __future__ import annotations

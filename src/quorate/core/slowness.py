@@ -1,8 +1,8 @@
 """Explains in one message what a slow resource operation is waiting for.
 
 The input is a `WaitSample`: the states, system calls and sockets of the operation's processes, which its node sampled
-several times over a short window. `diagnose_wait` applies the rules in this module and returns None if none of them
-fits.
+several times over a short window. A process's `states` has one letter per sample, as in /proc (R, S, D, T).
+`diagnose_wait` applies the rules in this module and returns None if none of them fits.
 """
 
 from __future__ import annotations

@@ -1,23 +1,22 @@
-"""The witness's decisions for one cluster: which side goes on, and whose power is cut. Pure; the grant itself is a lock of `core/locks`.
-The service is `quorate.arbiter_servers.witness`.
+"""The witness's decisions for one cluster: which partition continues, and which nodes are powered off.
 
-The witness is a tie-breaker service outside the cluster (`quorate.third_party.witness`). This module is pure logic. The
-*grant*, the permission to continue, is a lock in `core/locks`. All that the witness knows about the cluster is what the
-nodes report, which partitions (`Side`) contend, and which nodes are to be powered off.
+The witness is a tie-breaker service outside the cluster (`quorate.arbiter_servers.witness`). This module is pure logic.
+The *grant*, the permission to continue, is a lock in `core/locks`. All that the witness knows about the cluster is what
+the nodes report, which partitions (`Partition`) contend, and which nodes are to be powered off.
 
 Rules:
 
 * A contest begins when the first partition asks while nobody holds the grant. It ends when every reporting node belongs
-  to a partition that has asked, or after `settle_ns`. Then only the best partition (`rank_partitions`) may take the
-  grant, for another `settle_ns`. The witness does not wait longer for a better partition that reports but does not ask.
+to a partition that has asked, or after `settle_ns`. Then only the best partition (`rank_partitions`) may take the
+grant, for another `settle_ns`. The witness does not wait longer for a better partition that reports but does not ask.
 * A losing node is powered off when the grant is given or extended to a partition without it. This applies to a node
-  that reported during its current boot that it was in the cluster (with other nodes, or running resources), and that
-  did not leave cleanly. A node that never reported is left alone, because nothing is known about it. A node that
-  recently reported being with the holder, and did not contend, may be joining that partition, and gets until the next
-  extension. A node is powered off once per boot; a failed attempt is retried while that partition holds the grant.
+that reported during its current boot that it was in the cluster (with other nodes, or running resources), and that did
+not leave cleanly. A node that never reported is left alone, because nothing is known about it. A node that recently
+reported being with the holder, and did not contend, may be joining that partition, and gets until the next extension. A
+node is powered off once per boot; a failed attempt is retried while that partition holds the grant.
 * A node may ask for another to be powered off if its partition holds the grant. While nobody holds it, the witness must
-  be past its start-up wait, and the node's partition must either contain the target (a misbehaving member) or be more
-  than half of the cluster. So if two partitions try to fence each other, one is refused.
+be past its start-up wait, and the node's partition must either contain the target (a misbehaving member) or be more
+than half of the cluster. So if two partitions try to fence each other, one is refused.
 * A target that was just powered off, and has not been heard from since, is not powered off again.
 """
 
@@ -53,7 +52,7 @@ class Permission(msgspec.Struct, frozen=True, kw_only=True):
     """The answer to a request to power off a node."""
 
     may: bool
-    done: bool = False  # The node is already off.
+    done: bool = False
     why: Said = ""  # One sentence.
 
 
@@ -68,7 +67,7 @@ class _Node(msgspec.Struct):
 
 class _Contest(msgspec.Struct):
     opened_at: int
-    sides: dict[str, Side]
+    sides: dict[str, Side]  # The partitions that have asked, by their DC.
     winner: str = ""
     decided_at: int = 0
 
@@ -84,7 +83,8 @@ class Witness:
     def __init__(self, nodes: tuple[str, ...], *, settle_ns: int, silent_ns: int, cuts: bool = True) -> None:
         """Start with no knowledge of the nodes.
 
-        Reports older than `silent_ns` are stale. With `cuts`, losing nodes are powered off without a request.
+        Reports older than `silent_ns` are stale. With `powers_off_losers`, losing nodes are powered off without a
+        request.
         """
         self.nodes = nodes
         self._settle_ns = settle_ns
@@ -183,8 +183,8 @@ class Witness:
         return orders
 
     def may_cut(self, by: str, target: str, now: int, *, is_settled: bool) -> Permission:
-        """Return whether the node `by` may have the target powered off. `is_settled` means that the witness is past its
-        start-up wait.
+        """Return whether the node `requester` may have the target powered off. `is_settled` means that the witness is
+        past its start-up wait.
         """
         if target == by:
             return Permission(may=False, why=say("witness.own-power"))
@@ -274,7 +274,7 @@ Rank = tuple[int, int, int, tuple[str, ...]]
 
 
 def rank_partitions(sides: Iterable[Side], fresh: Mapping[str, NodeState]) -> list[Side]:
-    """Return the partitions, best first. `fresh` has the recent reports by node."""
+    """Return the partitions, best first. `fresh_reports` has the recent reports by node."""
     return sorted(sides, key=lambda side: _rank(side, fresh))
 
 

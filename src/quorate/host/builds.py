@@ -1,7 +1,9 @@
-"""Pins a long-running process to a copy of the installed package, so that an upgrade cannot mix its modules with newer files.
+"""Pins a long-running process to a copy of the installed package, so that an upgrade cannot mix its modules with newer
+files.
 
-Each build is copied once, by the first process that needs it, and deleted when a later build is copied and no process uses it any more.
-`quorate._build` has the layout, and docs/decisions/0610-a-node-runs-from-a-copy-of-its-build.md the reasons.
+Each build is copied once, by the first process that needs it, and deleted when a later build is copied and no process
+uses it any more. A process marks the copy that it uses with a file lock. `quorate._build` defines the directory layout,
+and docs/decisions/0610-a-node-runs-from-a-copy-of-its-build.md gives the reasons.
 """
 
 from __future__ import annotations
@@ -24,8 +26,9 @@ from quorate import _build
 
 FREE_BYTES_MIN = 256 * 1024 * 1024  # a copy takes about 30 MB, and must not take the last space from the node's state
 _BYTECODE = "__pycache__"
-_UNFINISHED = "unfinished"
-# A read-only installation, a user who may not write there, or no site-packages: nothing that the administrator should fix.
+_UNFINISHED = "unfinished"  # the name of a copy's directory while it is being written
+# These errors mean a read-only installation, a user who may not write there, or no site-packages. None of them deserves
+# a warning.
 _NOT_WRITABLE = (errno.EROFS, errno.EACCES, errno.EPERM, errno.ENOTDIR)
 _MAIN = """\
 import os, runpy, sys
@@ -69,13 +72,13 @@ def _copies_directory(installed: Path) -> Path:
 
 
 def _held_copy(installed: Path, copies: Path) -> Path:
-    """Return the copy of the installed build, locked for this process. Make it if it is missing. Raises OSError."""
+    """Return the copy of the installed build, locked for this process. Create it if it is missing. Raises OSError."""
     copy = copies / _build_id(installed)
     with contextlib.suppress(FileNotFoundError, BlockingIOError):
         _build.hold(str(copy))
         return copy
     with _exclusive(copies):
-        if not (copy / _build.LOCK).exists():  # else another process was faster
+        if not (copy / _build.LOCK).exists():  # otherwise another process has just created it
             _delete_unused(copies)
             _make_copy(installed, copy)
         _build.hold(str(copy))
@@ -101,13 +104,15 @@ def _source_files(directory: str, prefix: str) -> Iterator[tuple[str, os.stat_re
 
 
 def _is_ignored(name: str) -> bool:
-    """Return whether a file is an editor's, or bytecode that Python is still writing."""
+    """Return whether a file is hidden (such as an editor's swap file), or is bytecode that Python is still writing."""
     return name.startswith(".") or ".pyc." in name
 
 
 @contextlib.contextmanager
 def _exclusive(copies: Path) -> Iterator[None]:
-    """Be the only process that makes or deletes copies. Other users cannot open the lock, so they cannot delay a node's start."""
+    """Hold the lock that allows one process at a time to create or delete copies. Other users cannot open the lock
+    file, so they cannot delay a node's start.
+    """
     with contextlib.suppress(FileExistsError):
         copies.mkdir(mode=0o755)
         copies.chmod(0o755)
@@ -122,14 +127,14 @@ def _exclusive(copies: Path) -> Iterator[None]:
 
 
 def _delete_unused(copies: Path) -> None:
-    """Delete the copies that no process holds, and what a crash has left of others."""
+    """Delete the copies that no process has locked, and incomplete copies left by a crash."""
     for copy in [path for path in copies.iterdir() if path.is_dir()]:
         try:
             with open(copy / _build.LOCK, "rb") as lock:
                 fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 (copy / _build.LOCK).unlink()  # without its lock a directory no longer counts as a copy
         except (BlockingIOError, PermissionError):
-            continue  # it is in use, or another user's
+            continue  # it is in use, or belongs to another user
         except FileNotFoundError:
             pass
         shutil.rmtree(copy)
@@ -158,7 +163,8 @@ def _make_copy(installed: Path, copy: Path) -> None:
         _sync_file_system(unfinished)
         unfinished.rename(copy)
     except OSError:
-        shutil.rmtree(unfinished, ignore_errors=True)  # what stays is deleted before the next copy
+        # any remains are deleted before the next copy is made
+        shutil.rmtree(unfinished, ignore_errors=True)
         raise
 
 

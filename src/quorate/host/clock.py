@@ -41,6 +41,9 @@ def zone() -> Zone:
 
 @functools.lru_cache(2)
 def _zone(variable: str | None, _version: tuple[int, int]) -> Zone:
+    """Return the zone for a value of TZ. `_version` identifies the state of /etc/localtime and serves only as a cache
+    key.
+    """
     return find_zone(variable, _read)
 
 

@@ -1,14 +1,15 @@
 """Lets a network-facing process enter its SELinux domain or AppArmor profile, by itself and irreversibly.
 
 Forked processes and separate programs do this the same way: after they have opened their sockets, and before they read
-from them. The supervisor, the manager and all agents therefore stay unconfined.
+from them. The supervisor (the node's parent process), the manager (which runs resources) and all agents therefore stay
+unconfined.
 
 A forked child first enters the confinement as a trial, and tests everything that the process needs with the current
 settings. If anything is denied, the process stays unconfined and continues, so a policy never keeps a node from running
 (docs/decisions/0430-processes-confine-themselves.md).
 
-In this file, `module` is the Linux security module (SELinux or AppArmor), and a `Need` is a path that the process must
-be able to use.
+In this file, `module` is the Linux security module (SELinux or AppArmor), a `role` is the kind of process (such as
+"engine"), a `Need` is a path that the process must be able to use, and `Unconfined` is a reason to stay unconfined.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ from .log import STANDARD_ERROR, Log
 
 TRIAL_SECONDS = 30.0
 _THREADS_NS = 5 * SECOND  # a thread that Python has joined takes a moment longer to disappear from the kernel
-_RUN_TYPE = b":quorate_run_t:"
+_RUN_TYPE = b":quorate_run_t:"  # the SELinux type that the run directory must have
 _TRIAL_FILE = "engine-counter.trial"
 _ANSWER_BYTES = 16 * 1024
 
@@ -152,7 +153,7 @@ def _run_trial(module: str, role: str, needs: tuple[Need, ...]) -> Unconfined | 
             poller.register(ours, select.POLLIN)
             if not poller.poll(TRIAL_SECONDS * 1000):
                 os.kill(pid, signal.SIGKILL)  # do not wait for it: it may be stuck in disk I/O
-                return Unconfined("failed", error=f"the trial of the policy has not ended in {TRIAL_SECONDS:.0f} s")
+                return Unconfined("failed", error=f"the trial of the policy did not finish within {TRIAL_SECONDS:.0f} s")
             answer = ours.recv(_ANSWER_BYTES)
         os.waitpid(pid, 0)
         result: Unconfined | None = decode_json(answer, Unconfined | None)

@@ -1,10 +1,10 @@
-"""The Unix socket for clients of the manager and of `quorate remote`: access control, and limits on request sizes and
-slow readers.
+"""The Unix socket for clients of the manager (the node's main cluster daemon) and of `quorate remote`: access control,
+and limits on request sizes and slow readers.
 
 Root, the user who runs the manager, and members of the group haclient may connect. Other users cannot; if the socket
 file's permissions were changed to let them, they get one reply that refuses them. The `user` field of a request is
-trusted only from root. The tool server sets it, and so does the peer RPC service for users of the web console. The
-framing is that of `model/messages/protocol`.
+trusted only from root. The tool server (which runs command-line tools on behalf of their callers) sets it, and so does
+the peer RPC service for users of the web console. The framing is that of `model/messages/protocol`.
 
 Bounds: 256 connections for root and 256 for other users. A connection with 64 unanswered requests is not read. One
 request may have 64 MiB. Partly received and unanswered requests may total 128 MiB for root and 64 MiB for other users.
@@ -134,7 +134,7 @@ _CONNECTIONS_MAX = MANAGER.limits[CONNECTIONS].others  # root has the same numbe
 _UNANSWERED_MAX = 64
 _ROOTS_BYTES_MAX = 2 * protocol.FRAME_BYTES_MAX
 _OTHERS_BYTES_MAX = protocol.FRAME_BYTES_MAX
-_PENDING_BYTES_MAX = protocol.FRAME_BYTES_MAX + 16 * 1024 * 1024
+_PENDING_BYTES_MAX = protocol.FRAME_BYTES_MAX + 16 * 1024 * 1024  # unread replies per connection
 _OTHERS_REPLIES_BYTES_MAX = 4 * protocol.FRAME_BYTES_MAX
 _STUCK_NS = 30 * SECOND
 _RC_NO_PERMISSION = 4  # Pacemaker's "insufficient privileges"
@@ -156,7 +156,7 @@ class IpcClient:
         self.writer = frames.FrameWriter(_PENDING_BYTES_MAX)
         self.unanswered = 0
         self.reading = True
-        self.stuck_since: int | None = None
+        self.stuck_since: int | None = None  # since when the client has read none of its pending replies
         self.is_closing = False  # disconnect once all output is written
         self._request_sizes: dict[int, list[int]] = {}  # sizes of the unanswered requests, by serial
 
@@ -226,7 +226,7 @@ class IpcServer:
             client.record_answer(answer.serial)
         self._flush(client)
         while (victim := self._reply_budget.choose_eviction(self._clients.values(), client)) is not None:
-            cause = f"{victim.writer.pending} bytes of replies wait for it, and there is no room"
+            cause = f"{victim.writer.pending} bytes of replies are queued for it, which exceeds the memory limit"
             self._log.write("warning", "client-cut", {"cause": cause, "uid": str(victim.uid)})
             self._disconnect(victim)
         if (
@@ -247,7 +247,7 @@ class IpcServer:
             cause = (
                 "a request was half sent for too long"
                 if is_known
-                else "this machine does not tell the names of its user and groups"
+                else "the lookup of its user and group names timed out"
             )
             self._log.write("warning", "client-cut", {"cause": cause, "uid": str(client.uid)})
             self._disconnect(client)
@@ -335,7 +335,7 @@ class IpcServer:
         """
         while (victim := self._request_budget.choose_eviction(self._clients.values(), client)) is not None:
             fields = {
-                "cause": f"{victim.held} bytes of its requests wait, and there is no room",
+                "cause": f"{victim.held} bytes of its requests are pending, which exceeds the memory limit",
                 "uid": str(victim.uid),
             }
             self._log.write("warning", "client-cut", fields)

@@ -1,12 +1,12 @@
-"""Stores the cluster's agreed settings on this node, and computes the settings with which the node starts.
+"""Stores the cluster's agreed settings on this node, and computes the settings with which the node's processes start.
 
-The agreed settings are those that the cluster has committed. They determine nodes, votes, timeouts and arbiters,
-whatever quorate.toml says.
+The agreed settings (`Agreed`) are those that the cluster has committed. They determine nodes, votes, timeouts and
+arbiters (external tie-breakers), whatever quorate.toml says.
 
-Links grant no permissions, so they come from quorate.toml if it has an address for every agreed node. A cluster that
-was moved to another network can thus form again. The engine also comes from quorate.toml, which the cluster rewrites
-when it changes the engine. It is therefore also possible to stop all nodes, edit the file, and start them with another
-engine.
+Heartbeat links grant no permissions, so they come from quorate.toml if it has an address for every agreed node. A
+cluster that was moved to another network can thus form again. The choice of engine (the messaging layer: quorate's own
+or Corosync) also comes from quorate.toml, which the cluster rewrites when it changes the engine. It is therefore also
+possible to stop all nodes, edit the file, and start them with another engine.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ ENGINE_SWITCH = "engines"
 def load_agreed(state: Path, name: str = NAME) -> Agreed | None:
     """Return the agreed settings that this node has stored.
 
-    Return None if nothing was agreed yet or the copy is damaged (the manager then rewrites it). Raises PlaceError.
+    Return None if nothing was agreed yet or the copy is damaged (the manager then rewrites it). Raises PathError.
     """
     path = state / name
     try:
@@ -78,7 +78,7 @@ def store_agreed(state: Path, agreed: Agreed | None, name: str = NAME) -> None:
 
 def load_engine_switch(state: Path) -> tuple[str, ...]:
     """Return the two engines between which this node is switching, or () if there is no switch or the file is damaged.
-    Raises PlaceError.
+    Raises PathError.
     """
     path = state / ENGINE_SWITCH
     try:
@@ -106,7 +106,7 @@ def _write(state: Path, name: str, data: bytes | None) -> None:
 def node_settings(config: Path) -> Settings:
     """Return the settings that this node's processes use: its quorate.toml, overridden by the agreed settings.
 
-    Raises PlaceError, SettingsError.
+    Raises PathError, SettingsError.
     """
     return with_agreed(load_settings(config))
 
@@ -114,7 +114,7 @@ def node_settings(config: Path) -> Settings:
 def with_agreed(file: Settings) -> Settings:
     """Return the file's settings, overridden by the agreed ones.
 
-    Raises PlaceError if the stored state belongs to another cluster, or this node is no longer a member.
+    Raises PathError if the stored state belongs to another cluster, or this node is no longer a member.
     """
     state = places(file).state
     agreed = load_agreed(state)
@@ -145,7 +145,7 @@ def _addresses(file: Settings) -> str:
 
 def matches_agreed(file: Settings) -> bool:
     """Return whether the file still matches the stored agreed settings, from which it was last written. Raises
-    PlaceError.
+    PathError.
     """
     agreed = load_agreed(places(file).state)
     return agreed is not None and Agreed.from_settings(file).is_equivalent(agreed)

@@ -1,7 +1,8 @@
 """Reads the cluster's key file, and checks its owner and permissions.
 
-The format is defined in `model/files/authkey`. The file must belong to root or to the user who runs the engine, and no
-other user may be able to read it. Otherwise it is refused, and the error names the command that fixes it.
+The format is defined in `model/files/authkey`. The file must belong to root or to the user who runs the engine (the
+membership and messaging process), and no other user may be able to read it. Otherwise it is refused, and the error
+names the command that fixes it. `say` creates a localized message from its code.
 """
 
 from __future__ import annotations
@@ -48,8 +49,7 @@ def remote_key_of(settings: Settings, node: str) -> remote_key.RemoteKey:
 
 
 def read_private(path: Path, missing: Said = "") -> str:
-    """Return the text of a file that no other user may read. `missing` is the remedy to show if the file does not
-    exist.
+    """Return the text of a file that no other user may read. `remedy_if_missing` is shown if the file does not exist.
 
     Raises authkey.AuthKeyError.
     """

@@ -23,7 +23,9 @@ def record(run: Path, reason: str) -> None:
 
 
 def record_wait(run: Path, problem: str) -> None:
-    """Store why the supervisor waits for its first link (supervisor/first_link.py)."""
+    """Store why the supervisor (the node's parent process) is waiting for its first heartbeat link
+    (supervisor/first_link.py).
+    """
     record(run, _WAITING_PREFIX + problem)
 
 

@@ -1,5 +1,5 @@
-"""Passes the log file to a child process that has dropped root privileges. After SIGHUP, the supervisor reopens the
-file and sends the descriptor.
+"""Passes the log file to a child process that has dropped root privileges and so cannot open it. After SIGHUP, the
+supervisor (the node's parent process) reopens the file and sends the descriptor.
 
 Both processes have a socket pair that was created before the fork. A restarted child receives the descriptors that its
 predecessor left unread, and uses the last one.

@@ -1,4 +1,5 @@
-"""The client with which a node's processes and commands send requests to its manager, using one connection per request.
+"""The client with which a node's processes and commands send requests to its manager (the node's main cluster daemon),
+using one connection per request.
 
 No request is retried here. Commands that must survive a restart of the manager, and make a change exactly once, use
 `tools.client`.
@@ -52,7 +53,7 @@ async def ask_raw(path: Path, request: protocol.Request, longest: int = protocol
 
 
 async def next_answer(reader: StreamReader) -> protocol.Answer:
-    """Read the next answer from the stream of `answers_to`. Raises OSError, EOFError, ValueError."""
+    """Read the next answer from the stream of `open_answer_stream`. Raises OSError, EOFError, ValueError."""
     return protocol.decode_answer(await frames.read(reader, protocol.FRAME_BYTES_MAX))
 
 

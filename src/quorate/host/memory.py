@@ -20,7 +20,8 @@ _M_MMAP_THRESHOLD = -3
 
 
 def keep_no_large_blocks() -> None:
-    """Make each block of at least `LARGE` bytes return to the kernel when it is freed, in this process and its forks."""
+    """Make each block of at least `LARGE_BYTES` return to the kernel when it is freed, in this process and its forks.
+    """
     if mallopt := _function("mallopt"):
         mallopt(_M_MMAP_THRESHOLD, LARGE)
 

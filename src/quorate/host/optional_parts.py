@@ -1,6 +1,7 @@
-"""Keeps an exception in an optional part of a node's process, such as alerts or recording, from crashing that process.
+"""Keeps an exception in an optional part of a node's process (a feature that the cluster can run without, such as
+alerts or recording) from crashing that process.
 
-The failed part is disabled instead. The counterpart in the core is `core/manager/optional_parts`.
+The failed part is disabled instead. The counterpart in the manager's state machine is `core/manager/optional_parts`.
 
 Code enters a part through `Guard.call` or a method marked `@guarded`. The part gets a `GuardedLoop`, which guards its
 callbacks.

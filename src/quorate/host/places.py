@@ -1,5 +1,9 @@
 """The paths of a node's sockets and files, derived from its settings and the environment. This module also creates the
-directories.
+directories and reads quorate.toml.
+
+The sockets belong to the node's processes: the engine (membership and messaging), the manager (the main cluster
+daemon), the scheduler worker and the peer RPC service. The watchdog feeder is the process that keeps the watchdog from
+resetting the node.
 
 `QUORATE_CONFIG` overrides the path of the settings file, and `QUORATE_RUN` overrides the run directory.
 """
@@ -31,8 +35,8 @@ class PlaceError(Exception):
 class Places(msgspec.Struct, frozen=True, kw_only=True):
     """A node's run directory and state directory, and the paths in them."""
 
-    run: Path
-    state: Path
+    run: Path  # the run directory, for sockets and files that do not survive a reboot
+    state: Path  # the directory for persistent state
 
     @property
     def engine_socket(self) -> Path:
@@ -53,14 +57,17 @@ class Places(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def renewals(self) -> Path:
+        """The shared-memory file in which the engine publishes its lease renewals."""
         return self.run / "engine.renewals"
 
     @property
     def feeder_terms(self) -> Path:
+        """The shared-memory file with the conditions under which the feeder may feed the watchdog."""
         return self.run / "feeder.terms"
 
     @property
     def feeder_state(self) -> Path:
+        """The shared-memory file in which the watchdog feeder publishes its state."""
         return self.run / "feeder.state"
 
     @property
@@ -89,6 +96,7 @@ class Places(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def counter(self) -> Path:
+        """The file in which the engine stores its view counter."""
         return self.state / "engine-counter"
 
 
@@ -98,14 +106,14 @@ def places(settings: Settings) -> Places:
 
 
 def load_settings(path: Path) -> Settings:
-    """Read quorate.toml. Raises model.settings.SettingsError for errors in the file, and PlaceError if it cannot be
+    """Read quorate.toml. Raises model.settings.SettingsError for errors in the file, and PathError if it cannot be
     read.
     """
     try:
         with open(path, "rb") as file:
             data = file.read(FILE_BYTES_MAX + 1)
     except FileNotFoundError:
-        raise PlaceError(f"{path}: there is no such file; make a first one with `quorate init`") from None
+        raise PlaceError(f"{path}: there is no such file; create one with `quorate init`") from None
     except OSError as error:
         raise PlaceError(f"{path}: cannot be read: {error.strerror}") from None
     return Settings.parse_bytes(data, str(path))
@@ -121,7 +129,7 @@ def change_mark(path: Path) -> tuple[int, int]:
 
 
 def make_places(paths: Places) -> None:
-    """Create the run directory and the state directory. Raises PlaceError.
+    """Create the run directory and the state directory. Raises PathError.
 
     The run directory is open to all, because its sockets check their clients. The state directory is private. The owner
     and mode of an existing directory are corrected, unless other software may use it too.
@@ -131,7 +139,7 @@ def make_places(paths: Places) -> None:
             if directory == paths.run or _is_ours(directory):
                 directories.own(directory, mode)
         except OSError as error:
-            raise PlaceError(f"{directory}: cannot be made: {error.strerror}; choose another {key}") from None
+            raise PlaceError(f"{directory}: cannot be created: {error.strerror}; choose another {key}") from None
         if not os.access(directory, os.W_OK | os.X_OK):
             raise PlaceError(f"{directory}: cannot be written; run as root or choose another {key}")
     longest = len(os.fsencode(paths.worker_socket))

@@ -23,7 +23,7 @@ from . import memory
 
 # Locking memory, so that a process keeps running while the disk hangs, even in code that runs for the first time.
 # Everything that is loaded is locked, whether it was used or not. The exception is the large cryptographic libraries,
-# of which a process uses only a small part. If it passes a `rehearse` function that exercises this part, only the pages
+# of which a process uses only a small part. If it passes a `warm_up` function that exercises this part, only the pages
 # that the function touches are locked.
 
 
@@ -45,7 +45,7 @@ def _lock_memory(rehearse: Callable[[], None] | None = None) -> list[str]:
 
 
 def _lock_what_is_used(libc: ctypes.CDLL, rehearse: Callable[[], None]) -> bool:
-    """Lock pages when they are first touched, run `rehearse`, and lock all mapped files but the large libraries
+    """Lock pages when they are first touched, run `warm_up`, and lock all mapped files but the large libraries
     completely. Return whether that worked.
     """
     libc.madvise.argtypes = (ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int)
@@ -89,7 +89,7 @@ _SCHED_RESET_ON_FORK = 0x40000000
 def become_realtime(priority: int = PRIORITY, rehearse: Callable[[], None] | None = None) -> list[str]:
     """Switch to round-robin real-time scheduling (or else nice -20), lock the memory, and disable garbage collection.
 
-    `rehearse` exercises the parts of the large libraries that must be locked. Return a message for each step that was
+    `warm_up` exercises the parts of the large libraries that must be locked. Return a message for each step that was
     refused.
     """
     refusals: list[str] = []

@@ -3,8 +3,8 @@
 Whatever fills /run also takes every page that is freed. A spare file is therefore not deleted to make room, but
 overwritten and renamed. Spare files are deleted only for things that a rename cannot create, such as a socket.
 
-Every process of a node may use spare files. The manager, or the daemon of a remote node, recreates them when there is
-room again.
+Every process of a node may use spare files. The manager (the node's main cluster daemon), or the daemon of a remote
+node, recreates them when there is room again.
 """
 
 from __future__ import annotations
@@ -23,7 +23,8 @@ from quorate.base import atomic_file, directories
 NAME = ".reserve"  # no resource can have this name, so it cannot collide with a directory of secrets
 SIZES = (16 * 1024,) * 32 + (
     256 * 1024,
-) * 4  # most files need one page; the restart facts grow with the number of resources
+# most files need one page; the file with the manager's restart state grows with the number of resources
+) * 4
 NO_ROOM = (errno.ENOSPC, errno.EDQUOT)
 _TAKEN = "taken-"
 _AT_FDCWD, _RENAME_EXCHANGE = -100, 2
@@ -54,9 +55,9 @@ def fill(run: Path) -> None:
 def write(path: Path, data: bytes, mode: int, *, recycles: bool = False, run: Path | None = None) -> None:
     """Replace a file in the run directory atomically, using a spare file if there is no room. Raises OSError.
 
-    With `recycles`, the replaced file becomes a spare file, so that frequent writes do not use up the reserve. No other
-    process may have such a file open or mapped. `run` is the run directory, for a file that is outside it but on the
-    same file system.
+    With `recycle`, the replaced file becomes a spare file, so that frequent writes do not use up the reserve. No other
+    process may have such a file open or mapped. `run_dir` is the run directory, for a file that is outside it but on
+    the same file system.
     """
     path_in_run = path if run is None else run / path.name
     try:

@@ -1,7 +1,9 @@
-"""Stores resource secrets on this node's disk, one file per value, with mode 0700 for directories and 0600 for files.
+"""Stores resource secrets (parameters whose value in the CIB is `lrm://`) on this node's disk, one file per value, with
+mode 0700 for directories and 0600 for files.
 
 `STATE_DIR/secrets/RESOURCE/PARAMETER` holds the value and `PARAMETER.sign` its digest. `PARAMETER.gone` is a tombstone
 for a deleted value. A value's version is stored as the modification time of its file. Each file is written atomically.
+Errors carry localized messages, which `say` creates.
 """
 
 from __future__ import annotations

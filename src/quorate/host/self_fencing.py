@@ -4,10 +4,10 @@ The configured command is tried first. If there is none, or it fails or hangs, a
 that namespace, and any other node uses the kernel's immediate reboot (sysrq `b`). The reboot is also used for `off`: to
 power off, the kernel first flushes every disk and stops the watchdogs (Linux: kernel/reboot.c), and with a slow disk
 the services would keep writing meanwhile. Logging may hang on the same disk, so it is waited for only briefly
-(`at_once`).
+(`call_with_short_timeout`).
 
-If no method works, the caller continues: the supervisor kills everything, and the watchdog, if there is one, is no
-longer fed.
+If no method works, the caller continues: the supervisor (the node's parent process) kills everything, and the watchdog,
+if there is one, is no longer fed.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ SYSRQ = "/proc/sysrq-trigger"
 
 
 def end_node(how: str, command: tuple[str, ...], log: Log) -> None:
-    """Self-fence this node. `how` is "reboot" or "off". Return only if the node is still up."""
+    """Self-fence this node. `action` is "reboot" or "off". Return only if the node is still up."""
     if command:
         try:
             error = _run([*command, how])
@@ -77,6 +77,6 @@ def _run(command: list[str]) -> str:
     has_exited = poller.poll(COMMAND_MS)
     os.close(pidfd)
     if not has_exited:
-        return f"it has not ended within {COMMAND_MS} ms"
+        return f"it did not exit within {COMMAND_MS} ms"
     code = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
     return "it cannot be executed" if code == 127 else f"exit code {code}" if code else ""

@@ -20,7 +20,8 @@ import msgspec
 from quorate.host import run_reserve
 from quorate.model.decoding import decoded
 
-SLOT_BYTES = 8192  # the watchdog feeder's terms for 32 nodes and 8 arbiters need less than 3,000
+# the largest value, the watchdog feeder's settings for 32 nodes and 8 arbiters, needs less than 3,000
+SLOT_BYTES = 8192
 _HEADER = struct.Struct("=IQI")  # checksum of all that follows, sequence number, length
 _CHECKSUM_BYTES = 4
 _READS_MAX = 3  # the writer may overtake a reader

@@ -12,7 +12,7 @@ from contextlib import contextmanager
 
 from . import realtime
 
-# Tells a spare to begin. The spare must be started with `WAIT` and with this signal blocked.
+# Tells a spare to begin. The spare must be started with `WAIT_OPTION` and with this signal blocked.
 GO = signal.SIGUSR1
 WAIT = "--wait"
 _READY = "quorate-ready"  # The name of a waiting spare in the process list.

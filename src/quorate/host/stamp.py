@@ -1,11 +1,12 @@
 """Liveness timestamps ("stamps") in shared memory, by which a process shows that it is not hung.
 
-The manager's event loop writes one, which the engine, the supervisor and the disk heartbeat process read. The disk
-heartbeat process and the watchdog feeder write theirs in the same way.
+The event loop of the manager (the main cluster daemon) writes one. The engine (membership and messaging), the
+supervisor (the node's parent process) and the disk heartbeat process read it. The disk heartbeat process and the
+watchdog feeder (the process that keeps the watchdog from resetting the node) write theirs in the same way.
 
 A stamp is a 32-byte file in the run directory that all these processes map. It holds a magic number, the time of the
-last update (CLOCK_BOOTTIME, in ns), the PID, and a status word that the writer defines. The manager's status word is
-its membership view, with one bit per node in the order of the settings.
+last update (CLOCK_BOOTTIME, in ns), the PID, and a 32-bit status that the writer defines. The manager's status is its
+membership view, with one bit per node in the order of the settings.
 
 A reader measures the age from the later of the timestamp and the end of its own last pause, so that no process is
 considered hung after the whole machine was suspended.
@@ -26,7 +27,7 @@ from quorate.host import run_reserve
 from quorate.model.ids import MILLISECOND
 
 STAMP_EVERY_NS = 250 * MILLISECOND
-ARMED = 1  # The status word of the watchdog feeder when the watchdog is armed.
+ARMED = 1  # The status of the watchdog feeder when the watchdog is armed.
 _MAGIC = b"quostamp"
 _LAYOUT = struct.Struct("<8sQII")
 _TIME = struct.Struct("<Q")
@@ -42,12 +43,12 @@ class StampWriter:
 
     def __init__(self, path: Path, now: int) -> None:
         stamp = _LAYOUT.pack(_MAGIC, now, os.getpid(), 0).ljust(_BYTES, b"\0")
-        run_reserve.write(path, stamp, 0o600)  # The status word reveals which nodes are members.
+        run_reserve.write(path, stamp, 0o600)  # The status reveals which nodes are members.
         with open(path, "r+b") as file:
             self._memory = mmap.mmap(file.fileno(), _BYTES)
 
     def stamp(self, now: int, word: int = 0) -> None:
-        """Write the time and the status word.
+        """Write the time and the status.
 
         Each number is copied as a whole, because `pack_into` first writes zeros, which a reader could see.
         """
@@ -69,7 +70,7 @@ class StampReader:
         return None if fields is None else fields[:2]
 
     def read_all(self) -> tuple[int, int, int] | None:
-        """Return the writer's PID, the timestamp and the status word, or None if there is no valid stamp."""
+        """Return the writer's PID, the timestamp and the status, or None if there is no valid stamp."""
         try:
             with open(self._path, "rb") as file:
                 inode = os.fstat(file.fileno()).st_ino
@@ -94,8 +95,8 @@ def watchdog_stamp_of(run_dir: Path) -> Path:
 
 
 # A large change takes a second of CPU time, and on a busy machine that second can last a minute. The kernel counts the
-# CPU time of this process and interrupts it after every `_EVERY_S` of it. If the main thread has run in that time, the
-# signal handler reports that the process is alive. It does so until one iteration of the event loop has used
+# CPU time of this process and interrupts it after every `_PROFILE_INTERVAL_S` of it. If the main thread has run in that
+# time, the signal handler reports that the process is alive. It does so until one iteration of the event loop has used
 # `max_cpu_ns` of CPU time; after that the process counts as hung.
 
 
@@ -105,7 +106,7 @@ _SHARE_NS = MILLISECOND
 
 
 class BusyHeartbeat:
-    """Reports that the manager is alive while its main thread is busy computing, between `begin` and `end`."""
+    """Reports that the manager is alive while its main thread is busy computing, between `start` and `stop`."""
 
     def __init__(self, report_alive: Callable[[], None], max_cpu_ns: int) -> None:
         self._report_alive = report_alive

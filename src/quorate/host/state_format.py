@@ -1,7 +1,8 @@
 """The format version of a node's state directory.
 
 A release that does not know the version reports an error and changes nothing. A node is "bound" while it has made a
-promise to self-fence that earlier releases would not keep; only then is the newest version written.
+promise to self-fence (on which other nodes rely) that earlier releases would not keep. Only then is the newest version
+written, so that those releases refuse to start.
 """
 
 from __future__ import annotations
@@ -18,16 +19,16 @@ _BYTES_MAX = 32
 
 
 def check(state: Path) -> None:
-    """Check the format of the state directory. Raises PlaceError if a newer release has written it."""
+    """Check the format of the state directory. Raises PathError if a newer release has written it."""
     if _stored_format(state) > FORMAT:
         raise PlaceError(
-            f"{state}: was written by a newer release of quorate; install that one again. Or start this node without it: the node gets all "
+            f"{state}: was written by a newer release of quorate; install that one again. Or start this node without it: the node gets everything "
             f"from the other nodes: mv {state} {state}.newer"
         )
 
 
 def mark(state: Path) -> None:
-    """Record that this release writes the state directory from now on. Raises PlaceError."""
+    """Record that this release writes the state directory from now on. Raises PathError."""
     if _stored_format(state) >= UNBOUND:
         return
     try:

@@ -1,7 +1,7 @@
 """Receive SIGTERM and SIGINT together with their sender, which Python's signal handlers do not report.
 
-The signals stay blocked and are read from a descriptor. The supervisor forwards a signal to the manager with the sender
-in the signal's value. Source: signalfd(2), sigqueue(3).
+The signals stay blocked and are read from a descriptor. The supervisor (the node's parent process) forwards a signal to
+the manager daemon with the sender in the signal's value. Source: signalfd(2), sigqueue(3).
 """
 
 from __future__ import annotations
@@ -22,8 +22,10 @@ _NUMBER_BITS = 8  # A value has the signal's number in its low bits, and above t
 
 
 class StopSignals:
-    """The descriptor from which blocked stop signals are read. Raises OSError. `supervisor` is the PID of the process that passes signals
-    on to this one, or 0."""
+    """The descriptor from which blocked stop signals are read. Raises OSError.
+
+    `supervisor_pid` is the process that forwards signals to this one, or 0.
+    """
 
     def __init__(self, supervisor: int = 0) -> None:
         self._supervisor = supervisor

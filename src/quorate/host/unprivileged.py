@@ -39,7 +39,7 @@ def account(name: str) -> tuple[int, int]:
         pass
     free = next((number for number in _UNNAMED[name] if not _has_name(number)), None)
     if free is None:
-        raise OSError(f"there is no user {name}, and no number is free for one; make it: useradd --system {name}")
+        raise OSError(f"there is no user {name}, and no ID is free for one; create it: useradd --system {name}")
     return free, free
 
 
@@ -54,7 +54,8 @@ def _has_name(number: int) -> bool:
 
 
 def let_go(*kept: int) -> None:
-    """Release the files that this process inherited from the supervisor, except the descriptors in `kept`.
+    """Release the files that this process inherited from the supervisor (its parent), except the descriptors in
+    `keep_fds`.
 
     The descriptors are redirected to /dev/null instead of being closed, because inherited objects may still close them
     later.

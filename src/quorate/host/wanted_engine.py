@@ -1,4 +1,6 @@
-"""The file in the run directory by which the manager tells the supervisor which engine to run."""
+"""The file in the run directory by which the manager daemon tells the supervisor (the node's parent process) which
+engine to run. The engine is the membership and messaging layer: quorate's own, or Corosync.
+"""
 
 from __future__ import annotations
 

@@ -13,7 +13,9 @@ STALE_S = 60.0  # An empty cgroup of this age was left behind by a lab that was 
 
 
 class ControlGroup:
-    """The cgroup of a node, created below the cgroup of this process. `is_there` says whether that succeeded."""
+    """The cgroup of a node, created below the cgroup of this process. The attribute `is_there` is true if it could be
+    created.
+    """
 
     def __init__(self, name: str) -> None:
         self.name = PREFIX + name

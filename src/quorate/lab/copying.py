@@ -45,7 +45,7 @@ def _open_fd(name: str, flags: int, directory: int | None = None) -> Iterator[in
 
 
 def _copy(handle: int, source: str, target: str, depth: int, *, with_files: bool) -> None:
-    """Copy the entry that the descriptor `handle` refers to. `source` is its path, which is never opened again."""
+    """Copy the entry that `descriptor` refers to. `source` is its path, which is never opened again."""
     status, pinned = os.fstat(handle), f"/proc/self/fd/{handle}"
     mode = stat.S_IMODE(status.st_mode)
     if stat.S_ISDIR(status.st_mode):

@@ -1,7 +1,9 @@
 """`quorate demo`: start three nodes with a web server behind a virtual IP (floating IP), then kill the active node.
 
-It prints what happens. On success it ends with `outage: N.NN s (...)` and exit code 0; otherwise with the error and
-exit code 1.
+The nodes run in a lab (`Laboratory`), which is a set of Linux namespaces on this machine with an emulated fence device.
+A stack installs and controls the cluster software in them, and an observer in each node records when it holds the
+address. The demo prints what happens. On success it ends with `outage: N.NN s (...)` and exit code 0; otherwise with
+the error and exit code 1.
 """
 
 from __future__ import annotations
@@ -122,7 +124,7 @@ NAME = "demo"
 IP_AGENT = "/usr/lib/ocf/resource.d/heartbeat/IPaddr2"
 NODES = ("n1", "n2", "n3")
 SETTINGS = "/etc/quorate/quorate.toml"
-BUSY_LOAD = 2  # Per CPU.
+BUSY_LOAD = 2  # The load average per CPU above which the machine counts as busy.
 STACKS: dict[str, type[QuorateStack]] = {"heartbeat": QuorateStack, "corosync": QuorateCorosyncStack}
 
 
@@ -249,7 +251,7 @@ def console_link(stack: QuorateStack, lab: Laboratory, node: str) -> str:
     assert relay.stdout is not None
     relay_ports = dict(pair.split("=") for pair in relay.stdout.readline().split())
     if node not in relay_ports:
-        return "none: the way into the laboratory could not be opened"
+        return "none: the relay into the lab could not be started"
     links: list[str] = []
 
     def is_open() -> bool:

@@ -1,5 +1,6 @@
-"""The supervisor process of a lab (the keeper). It owns the bridges, nodes, serial cables, emulated fence device and
-external client.
+"""The supervisor process of a lab (the keeper). A lab is a test cluster whose nodes are Linux namespaces on this
+machine. The keeper owns its bridges, nodes, serial cables, emulated fence device and external client, as a `Plan`
+describes them.
 
 It is started as `python -m quorate.lab.keeper DIRECTORY [--detached]`. It runs in its own network, mount and PID
 namespaces, so nothing of the lab is visible on the host, and the kernel destroys all of it when this process exits for
@@ -49,7 +50,7 @@ class PowerSwitch:
         self._servers: list[asyncio.Server] = []
         self._restarts: set[asyncio.Task[None]] = set()
         self._request_counts: Counter[str] = Counter()  # A later request for a machine supersedes an earlier one.
-        self.unreachable: set[str] = set()
+        self.unreachable: set[str] = set()  # The nodes that cannot reach the device.
         # Machines that the device cannot start: it switches on, but no power arrives.
         self.unplugged: set[str] = set()
 
@@ -75,7 +76,7 @@ class PowerSwitch:
         self._servers.append(await asyncio.start_unix_server(serve, path))
 
     async def answer(self, asker: str, words: list[str]) -> str:
-        """Execute the request `words` from the node `asker`, and return the reply."""
+        """Execute the request `words` from the node `requester`, and return the reply."""
         if asker in self.unreachable:
             await asyncio.sleep(3600)
         match words:

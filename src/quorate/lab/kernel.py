@@ -1,5 +1,5 @@
-"""Wrappers for the few system calls that the lab needs and Python 3.11 lacks: namespaces, mounts, the parent-death
-signal, BOOTTIME.
+"""Wrappers for the few system calls that the lab (a test cluster in Linux namespaces) needs and Python 3.11 lacks:
+namespaces, mounts, the parent-death signal, BOOTTIME.
 """
 
 from __future__ import annotations

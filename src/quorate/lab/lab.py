@@ -1,7 +1,9 @@
 """The client API of the lab (a test cluster in namespaces): start one, inject faults, run commands in nodes and read
 its records.
 
-Commands go to the lab's supervisor process (the keeper, in `keeper`).
+Commands go to the lab's supervisor process (the keeper, in `keeper`). A `Plan` describes the nodes and networks. The
+"switch" is the lab's emulated fence device, with one plug per node, and the "client" is an external HTTP client that
+measures outages.
 
     with Laboratory(Plan(nodes=("n1", "n2"))) as lab:
         lab.power_on("n1", "n2")
@@ -82,7 +84,7 @@ def left_up() -> list[str]:
 def make_named(name: str) -> str:
     """Create the directory of a new named lab, which reserves the name, and return its path."""
     if not name.replace("-", "").replace("_", "").isalnum() or len(name) > 32:
-        raise LaboratoryError(f"A laboratory cannot be called {name!r}: take at most 32 letters, digits, - and _")
+        raise LaboratoryError(f"A laboratory cannot be called {name!r}: use at most 32 letters, digits, - and _")
     up = left_up()  # Also removes what a crashed lab has left behind.
     directory = f"{PLACE}/{NAMED}{name}"
     try:
@@ -93,7 +95,7 @@ def make_named(name: str) -> str:
                 f"A laboratory {name} is just being started; if not, delete {directory}, or choose another --name"
             ) from None
         raise LaboratoryError(
-            f"A laboratory {name} is up already: end it with `{typed()} lab down --name {name}`, or choose another --name"
+            f"A laboratory {name} is already running: stop it with `{typed()} lab down --name {name}`, or choose another --name"
         ) from None
     return directory
 
@@ -138,12 +140,14 @@ class Laboratory:
 
     @classmethod
     def existing(cls, directory: str) -> Laboratory:
+        """Connect to the running lab in `directory`."""
         with open(f"{directory}/plan.json") as file:
             plan = Plan.from_json(file.read())
         return cls(plan, directory=directory, detached=True)
 
     @classmethod
     def named(cls, name: str) -> Laboratory:
+        """Connect to the running lab with this name."""
         if name not in (up := left_up()):
             known = (
                 f"there is {' and '.join(up)}: name it with --name"
@@ -291,9 +295,11 @@ class Laboratory:
         return state
 
     def cut(self, node: str, *networks: str) -> None:
+        """Unplug a node's network cables, on the given networks or on all."""
         self.order("link", node=node, networks=list(networks or self.plan.networks), up=False)
 
     def heal(self, node: str, *networks: str) -> None:
+        """Plug a node's network cables back in, on the given networks or on all."""
         self.order("link", node=node, networks=list(networks or self.plan.networks), up=True)
 
     def cut_one_way(self, source: str, network: str) -> None:
@@ -326,12 +332,14 @@ class Laboratory:
         self.order("cable", name=name, connected=True)
 
     def switch_mode(self, mode: str, plug: str | None = None) -> None:
+        """Set how the fence device behaves (see `keeper.MODES`), for one plug or for all."""
         self.order("switch", plug=plug, mode=mode)
 
     def switch_reachable(self, node: str, reachable: bool) -> None:
         self.order("switch_reach", node=node, reachable=reachable)
 
     def enter_command(self, node: str) -> list[str]:
+        """Return the command prefix that runs a program inside a node."""
         pid = self.state(node)["pid"]
         if not pid:
             raise LaboratoryError(f"{node} is off")

@@ -1,5 +1,5 @@
 """One lab node as the lab's supervisor (`keeper`) sees it: its power, its interfaces, and a state directory that
-survives power cuts.
+survives power cuts. A lab is a test cluster whose nodes are Linux namespaces on this machine.
 """
 
 from __future__ import annotations
@@ -80,6 +80,7 @@ class IsolatedProcess:
         return self
 
     async def expect(self, word: str, log: str) -> str:
+        """Read one line of the startup protocol, which must begin with `word`, and return its argument."""
         assert self.process.stdout is not None
         line = (await self.process.stdout.readline()).decode().split()
         if not line or line[0] != word:
@@ -87,6 +88,7 @@ class IsolatedProcess:
         return line[1] if len(line) > 1 else ""
 
     async def go(self, log: str) -> None:
+        """Tell the process to continue its startup, and wait until it is ready."""
         assert self.process.stdin is not None
         self.process.stdin.write(b"go\n")
         await self.process.stdin.drain()
@@ -102,7 +104,7 @@ class IsolatedProcess:
             await asyncio.wait_for(self.process.wait(), 60)
         except TimeoutError as error:
             raise LaboratoryError(
-                "a node does not die: the kernel waits for a process whose parent outside does not reap it"
+                "a node does not exit: the kernel is waiting for a process whose parent, outside the node, does not reap it"
             ) from error
 
 

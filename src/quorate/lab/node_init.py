@@ -1,5 +1,5 @@
-"""PID 1 of a lab node. It builds the node's file system view, starts the node's boot commands, and reaps orphans until
-it is killed.
+"""PID 1 of a node in the lab (a test cluster in Linux namespaces). It builds the node's file system view, starts the
+node's boot commands, and reaps orphans until it is killed.
 
 The lab's supervisor (`keeper`) starts it as `node_init.py SPEC`, where SPEC is a JSON file (see
 `machine.Machine.spec`). The outer process creates the namespaces and waits; its child is the node. The startup protocol
@@ -144,8 +144,8 @@ def mount_sbin(added: dict[str, str]) -> None:
 
 
 def original(name: str) -> str:
-    """Return the path that reaches a program of /usr/sbin once that is covered. A symlink to another directory may be
-    relative.
+    """Return the path at which a program of /usr/sbin can still be reached once that directory is mounted over. A
+    symlink to another directory may be relative.
     """
     path = f"/usr/sbin/{name}"
     target = os.readlink(path) if os.path.islink(path) else ""

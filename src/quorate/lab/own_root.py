@@ -1,4 +1,5 @@
-"""Makes an ordinary user root in a user namespace, which is enough to run a lab because its nodes are namespaces too.
+"""Makes an ordinary user root in a user namespace, which is enough to run a lab (a test cluster on this machine)
+because its nodes are namespaces too.
 
 All labs of a user share one user namespace, because a node cannot be entered from outside that namespace.
 """

@@ -1,5 +1,5 @@
-"""The description of a lab: its nodes, networks and cables. These are plain values, sent to the lab's supervisor
-(`keeper`) as JSON.
+"""The description of a lab (a test cluster in Linux namespaces): its nodes, networks and cables. These are plain
+values, sent to the lab's supervisor (`keeper`) as JSON.
 """
 
 from __future__ import annotations

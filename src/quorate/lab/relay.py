@@ -24,7 +24,7 @@ _OWN_NETNS = "/proc/self/ns/net"
 
 
 def inside(process: int) -> socket.socket:
-    """Return a new socket in the network namespace of the process with the PID `process`."""
+    """Return a new socket in the network namespace of the process `pid`."""
     own_netns = os.open(_OWN_NETNS, os.O_RDONLY | os.O_CLOEXEC)
     try:
         kernel.setns(f"/proc/{process}/ns/net")
@@ -80,7 +80,7 @@ def bind(port: int) -> socket.socket:
 
 
 async def serve(directory: str, wanted: dict[str, int]) -> None:
-    """Relay connections until the lab's supervisor exits. `wanted` has the preferred port for each node."""
+    """Relay connections until the lab's supervisor exits. `preferred_ports` has the port to try for each node."""
     lab = Laboratory.existing(directory)
     lab_exited = asyncio.Event()
     keeper = os.pidfd_open(lab.order("state")["keeper"])

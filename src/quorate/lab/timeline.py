@@ -1,5 +1,5 @@
-"""Pure functions that evaluate a lab's records: how long the client got no answer, and whether two nodes ever held one
-IP address.
+"""Pure functions that evaluate the records of a lab (a test cluster): how long the external HTTP client got no answer,
+and whether two nodes ever held one IP address.
 """
 
 from __future__ import annotations
@@ -76,6 +76,7 @@ def longest_outage(requests: Sequence[Request], since: int, until: int | None = 
 
 def holdings(node: str, observations: str, address: str, power_offs: Iterable[int]) -> list[Holding]:
     """Return the periods in which `node` held `address`. A confirmed power-off ends a period that no event has ended."""
+    # (time, whether the address is held from then on)
     marks: list[tuple[int, bool]] = [(at, False) for at in power_offs]
     for line in observations.splitlines():
         parts = line.split()

@@ -6,7 +6,7 @@ them would crash at a time of the sender's choosing. The depth at which Python g
 stack, so a value that one function has decoded could be too deep for the next one to encode. Therefore the depth has a
 fixed limit.
 
-`untrusted` decodes by type, and bounds more. XML of others goes through `cib.parse_fragment`.
+The module `untrusted` decodes by type, with further limits. Untrusted XML goes through `cib.parse_fragment`.
 `tests/unit/repository/test_guarded_input.py` finds code that calls a raw decoder.
 """
 

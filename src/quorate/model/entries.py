@@ -1,10 +1,11 @@
-"""The messages that the managers of a cluster exchange in the agreed order, including the entries of the replicated
-log.
+"""The messages that the managers (the resource management daemons) of a cluster exchange in the agreed order, including
+the entries of the replicated log.
 
-*Synchronisation* messages (`Hello`, `Snapshot`, `Synced`, `Ack`, `Proceed`, `Part`) establish a common starting state
-for each view (one agreed membership), and report each member's progress. *Entries* change the replicated state: every
-member applies them in the agreed order, with the same outcome. An entry is committed by the rule in `core/replication`,
-and side effects (running an agent, fencing) happen only then.
+*Synchronisation* messages (`Hello`, `Snapshot`, `Synced`, `Ack`, `Proceed`, `Fragment`) establish a common starting
+state for each view (one agreed membership), and report each member's progress. *Entries* change the replicated state:
+every member applies them in the agreed order, with the same outcome. An entry is committed by the rule in
+`core/replication`, and side effects (running an agent, fencing) happen only then. An *arbiter* is an external
+tie-breaker that gives its grant to one partition.
 
 All are msgspec values with short tags, and `encode` and `decode` are the only codec. Entries use node names instead of
 numbers, because the CIB does. A time that ends up in the status section (for display and failure-timeout) is in
@@ -49,16 +50,18 @@ class Position(msgspec.Struct, frozen=True, array_like=True, order=True):
 REMOTE_NODES = 1
 HANDOVERS = 2  # A node's history stays valid when `quorate reload` replaces its manager.
 TRUE_HISTORIES = (
-    3  # What a cut-off host did on its remote nodes is probed, and a cancelled monitor is not shown as pending.
+    # What a partitioned host did on its remote nodes is probed, and a cancelled monitor is not shown as pending.
+    3
 )
-RETURNS_ALIVE = 4  # Resources are probed on a node that counted as off and was not.
+# Resources are probed on a node that was believed to be powered off and returns without a reboot.
+RETURNS_ALIVE = 4
 AWAITED_REMOTES = 5  # A remote node that has left is not connected until it answers again.
 REFUTED_FENCINGS = (
     # A device is remembered if it declared a node off that returns alive, and a node that leaves holds no resource
     # merely because of a pending probe.
     6
 )
-ORDERS_END = 7  # A fencing that is in flight when its target boots runs to its own end.
+ORDERS_END = 7  # A fencing that is in flight when its target boots runs to completion.
 # If an agent has only failed since the node booted, its resource is not assumed to run there.
 UNSEEN_FAILURES = 7
 MEASURED_FENCINGS = 7  # The state records how long a fence device took.
@@ -69,8 +72,9 @@ LOCALIZED_REASONS = 8
 # A probe that began before a migration to its node does not show whether the resource has arrived.
 OUTDATED_PROBES = 8
 WON_KEYS = 8  # Keys that a node has won in the store count like services when two partitions may both fence.
-DRILLS = 8  # The peer RPC service answers whether its node could start a service.
-# A rolling update is stored in a property set of the cluster's own, and the scheduler knows its marks.
+# For drills (planned failover tests), the peer RPC service answers whether its node could start a service.
+DRILLS = 8
+# A rolling update is stored in an internal property set, and the scheduler knows its marks.
 UPDATES = 8
 BUNDLES = 8  # The containers of bundles are guest nodes, and run their primitive.
 FORMER_NAMES = 9  # A node that joins under the name that it had before a rename brings no history.
@@ -113,8 +117,8 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     running: tuple[str, ...] = ()  # The transition keys of the actions that it is executing.
     # Its history and transient attributes (its node_state XML, zlib), once it has any.
     status: bytes | None = None
-    # The (node, boot ID) pairs that it considers fenced, by a device or manually. A node among them that still says
-    # hello is taken down.
+    # The (node, boot ID) pairs that it considers fenced, by a device or manually. If such a node still sends a `Hello`,
+    # it is taken down.
     fenced: tuple[tuple[str, str], ...] = ()
     voters: tuple[str, ...] = ()  # The current voters as far as it knows; empty means all nodes.
     majority: int = 0  # The number of their votes that make a majority.
@@ -139,7 +143,8 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     promises: bytes = b""  # Its table of self-fencing promises (`core/promises/table`), if it has one.
     # It has been without quorum for so long that another partition may have had an arbiter's grant since.
     may_be_overtaken: bool = False
-    continuity_ms: int = 0  # For this long from the start of this view, that is certainly not the case.
+    # For this long from the start of this view, no other partition can have had an arbiter's grant.
+    continuity_ms: int = 0
 
 
 class Snapshot(msgspec.Struct, frozen=True, kw_only=True, tag="snapshot"):
@@ -250,8 +255,8 @@ class AttributeUpdate(msgspec.Struct, frozen=True, kw_only=True, tag="attribute"
     node: str
     name: str
     value: str | None
-    set_type: str = "instance_attributes"  # or "utilization"
-    set_id: str | None = None  # Or "utilization".
+    set_type: str = "instance_attributes"  # Or "utilization".
+    set_id: str | None = None  # The ID of the attribute set, or None for the default.
     pattern: bool = False  # `name` is a regular expression. This is only for deleting.
     private: bool = False
     user: str = ""
@@ -513,7 +518,7 @@ class TakeoverWord(msgspec.Struct, frozen=True, kw_only=True, tag="word"):
     request: str
     node: str
     boot_id: str
-    word: str  # The decision: "now" or "no".
+    word: str  # Either "now" or "no".
     user: str = ""
     at: int = 0  # Wall-clock seconds.
     once: bool = False  # This is an answer to an alert, and is refused if a decision has already been made.

@@ -33,8 +33,9 @@ def one_line(text: str) -> str:
 
 
 def escape_lines(text: str) -> str:
-    """Escape text whose line feeds are intended. Each value in it must have passed through `one_line`, or be unable to
-    contain one.
+    """Escape text whose line feeds are intended.
+
+    Each value in it must have passed through `escape_one_line`, or be unable to contain a line feed.
     """
     return UNSEEN.sub(_backslash_escape, text)
 
@@ -47,7 +48,7 @@ def escape_for_terminal(text: str) -> str:
 
 
 def escape_xml(text: str) -> str:
-    """Replace such characters in an XML document with character references, so that a parser still gets the original
+    """Replace unsafe characters in an XML document with character references, so that a parser still gets the original
     text.
     """
     return UNSEEN.sub(_character_reference, text)
@@ -87,8 +88,8 @@ def set_output_encoding(*streams: TextIO | None) -> None:
 
 
 # Invisible characters in typed or pasted text: no-break spaces from web pages, zero-width characters, and byte order
-# marks. `visible` replaces them with what was meant: a space, a newline, or nothing. They are kept between two
-# non-ASCII characters, where they belong to text in another script or to a composed emoji.
+# marks. `replace_invisible` replaces them with what was meant: a space, a newline, or nothing. They are kept between
+# two non-ASCII characters, where they belong to text in another script or to a composed emoji.
 
 
 _SPACES = "\u00a0\u1680\u2000-\u200a\u202f\u205f\u3000"

@@ -23,7 +23,9 @@ class ViewId(msgspec.Struct, frozen=True, array_like=True, order=True):
 
     counter: int  # Grows with each change of the nodes.
     coordinator: int  # The node that installed the view.
-    minor: int = 0  # Counts managers joining and leaving while the nodes stay the same; 0 at the installation.
+    # Counts the joins and leaves of managers (the resource management daemons) while the nodes stay the same; 0 when
+    # the view is installed.
+    minor: int = 0
 
     def __str__(self) -> str:
         return f"{self.counter}.{self.coordinator}.{self.minor}"

@@ -24,7 +24,7 @@ class Mount(msgspec.Struct, frozen=True, kw_only=True):
     """A mounted file system."""
 
     number: str  # The kernel's mount ID, which is valid while it is mounted.
-    place: str  # The mount point.
+    place: str
     device: str  # The device numbers, as in `/sys/dev/block`. Those of btrfs and a few others are not real.
     kind: str
     source: str
@@ -36,7 +36,7 @@ def on_disks(mountinfo: str, before: Iterable[Mount] = ()) -> Iterator[Mount]:
     """Yield the mounts of disks in the order in which they were mounted; a later one may hide an earlier one at the
     same mount point.
 
-    `before` is the result of the previous call.
+    `previous_mounts` is the result of the previous call.
     """
     by_source: dict[str, list[_Line]] = {}
     lines = list(_lines(mountinfo))
@@ -87,6 +87,8 @@ def _lines(mountinfo: str) -> Iterator[_Line]:
 
 
 def _with_own_reason(lines: Iterable[_Line], previous: Mapping[str, Mount]) -> set[str]:
+    """Return the IDs of the mounts that are read-only for a reason of their own, and not because their file system is.
+    """
     sources = {mount.source for mount in previous.values()}
 
     def has_own_reason(line: _Line) -> bool:
@@ -100,9 +102,9 @@ def _with_own_reason(lines: Iterable[_Line], previous: Mapping[str, Mount]) -> s
 def _has_failed(mounts: Sequence[_Line], own_reason_ids: Container[str]) -> bool:
     """Return whether an error has broken a file system, or made it read-only.
 
-    `mounts` are all mounts of one file system. `own_reason_ids` are those that are read-only for a reason of their own;
-    in the first sample none is known. But a subdirectory that is mounted read-only beside the whole, as for a
-    container, never shows that an administrator made the whole read-only.
+    `mounts` are all mounts of one file system. `independent_ids` are those that are read-only for a reason of their
+    own; in the first sample none is known. A subdirectory that is mounted read-only beside the whole file system, as
+    for a container, is never taken as a sign that an administrator made the file system read-only.
     """
     if any(not _BROKEN.isdisjoint(mount.super_options) for mount in mounts):
         return True

@@ -13,7 +13,7 @@ from typing import TypeVar, overload
 
 from quorate.model.patterns import lazy_pattern
 
-# also for cluster, link and arbiter names
+# A valid node name. Cluster, link and arbiter names follow the same rule.
 NAME_PATTERN = lazy_pattern(r"[A-Za-z0-9](?:[A-Za-z0-9_.-]{0,62}[A-Za-z0-9])?")
 Value = TypeVar("Value")
 Default = TypeVar("Default")

@@ -1,4 +1,5 @@
-"""A node's self-fencing promise, and the data that its engine, manager and feeder share in order to keep it.
+"""A node's self-fencing promise, and the data that its engine (the membership layer), its manager (the main daemon) and
+its feeder share in order to keep it.
 
 A *renewal* is an answer from a majority of the votes: from the nodes of the view (the current membership), or from an
 arbiter (a third party, such as a quorum device). A node promises that it runs no service a stated time after its last
@@ -22,8 +23,9 @@ FAILOVER_TIME = "failover-time"  # the cluster option
 AUTO, CLEAN_STOP, COMPATIBLE = "auto", "clean-stop", "compatible"  # the values of `failover-time` that are not times
 
 DRIFT_PPM = 10_000  # how much slower than ours the lost node's clock may run, unless an arbiter declares more
-MARGIN_MS = 1_000  # for a reset that begins late
-GRANT_MS = 500  # the standby asks an arbiter this much later than the serving node
+MARGIN_MS = 1_000  # A safety margin for a reset that begins late.
+# A standby node asks an arbiter for its grant this much later than the node that runs the services.
+GRANT_MS = 500
 
 
 def has_feeder(watchdog_ms: int, arbiters: Iterable[Arbiter]) -> bool:
@@ -138,16 +140,17 @@ class FeederTerms(msgspec.Struct, frozen=True, kw_only=True):
 
     node_id: int
     owed: Promise  # the promise that the other nodes may rely on
-    requested: Promise  # at least as strong as `owed`; the manager announces it when the feeder enforces it
+    # At least as strong as `binding`. The manager announces it once the feeder enforces it.
+    requested: Promise
     needs_watchdog: bool  # without a watchdog, `requested` would be of no use to the other nodes
     fresh_ms: int  # the watchdog is always fed for this long after a renewal
     is_serving: bool  # a service may be running here
     found_at: int = 0  # when services were found that the cluster did not start under this promise; 0: none were
-    rules: tuple[VoteRule, ...] = ()  # two while the settings change
+    rules: tuple[VoteRule, ...] = ()  # There are two rules while the settings change.
     view: ViewId | None = None  # the manager's view, if the engine reports its own in `Renewals`
     # as in `Renewals`, if the manager receives the answers itself (Corosync)
     peers: tuple[tuple[int, int], ...] = ()
-    manager_pid: int = 0  # added by the driver
+    manager_pid: int = 0  # Filled in by the host-side code that sends these terms.
 
 
 class FeederReport(msgspec.Struct, frozen=True, kw_only=True):
@@ -155,9 +158,11 @@ class FeederReport(msgspec.Struct, frozen=True, kw_only=True):
 
     requested: Promise = NOTHING
     enforced: Promise = NOTHING
-    reset_ms: int = 0  # from the last feeding until the watchdog has reset the node; 0: no watchdog is armed
+    # The time from the last watchdog feed until the watchdog has reset the node; 0 if no watchdog is armed.
+    reset_ms: int = 0
     problem: str = ""  # why the configured watchdog is not armed
-    longest_gap_ms: int = 0  # between two renewals while the node was serving, since the feeder started
+    # The longest time between two renewals while the node was running services, since the feeder started.
+    longest_gap_ms: int = 0
 
 
 class FeederState(msgspec.Struct, frozen=True, kw_only=True):

@@ -16,7 +16,8 @@ from collections.abc import Mapping
 
 from quorate import _build
 
-_COMMAND = "quorate.command"  # the name that all releases have: the installed one may be earlier than the caller
+# This module name exists in all releases. That matters because the installed release may be older than the caller.
+_COMMAND = "quorate.command"
 
 
 def interpreter_options() -> str:

@@ -1,7 +1,8 @@
 """Messages for the readiness check, which finds out whether a node could start a service that does not run there.
 
-Nodes only report facts. `core/readiness` compares and interprets them, because a node cannot know whether it is the one
-that differs from the rest. The facts contain no secrets and no digests of secrets.
+Nodes only report facts (`Fact`) about the things that the service needs. `core/readiness` compares and interprets them,
+because a node cannot know whether it is the one that differs from the rest. The facts contain no secrets and no digests
+of secrets.
 """
 
 from __future__ import annotations
@@ -72,7 +73,7 @@ class Candidate(msgspec.Struct, frozen=True, kw_only=True):
     defaults: dict[str, str] = {}  # from the agent's metadata, for parameters that are not set
     environment: dict[str, str] = {}  # the agent's environment, including secrets
     is_active: bool = False
-    group: str = ""  # the cgroup of its processes
+    group: str = ""
     no_secret: str = ""  # why the value of a secret parameter is not known on this node
 
     @property
@@ -81,7 +82,7 @@ class Candidate(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Look(msgspec.Struct, frozen=True, kw_only=True):
-    """The description of what to inspect on a node. `salt`, `also` and `with_agents` are as in `CouldStart`."""
+    """The description of what to inspect on a node. `salt`, `extra_facts` and `with_agents` are as in `CouldStart`."""
 
     node: str
     candidates: tuple[Candidate, ...]

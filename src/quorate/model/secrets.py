@@ -107,11 +107,12 @@ class Secret(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def next_version(known: Iterable[int], wall_ns: int) -> int:
-    """Return the version of a change that follows the `known` versions of a secret, whatever the clock says.
+    """Return the version of a change that follows the `known_versions` of a secret, whatever the clock says.
 
-    This is a hybrid logical clock. The wall time is only a floor: it orders changes that could not know of each other, and earlier releases
-    use it as the version. The step is at least a second, because a version is stored as a file's time, which some file systems round. The
-    clock's fraction of a second keeps two simultaneous changes from getting the same version.
+    This is a hybrid logical clock. The wall time is only a floor: it orders changes that could not know of each other,
+    and earlier releases use it as the version. The step is at least a second, because a version is stored as a file's
+    time, which some file systems round. The clock's fraction of a second keeps two simultaneous changes from getting
+    the same version.
     """
     return max([wall_ns, *(version + SECOND + wall_ns % SECOND for version in known)])
 

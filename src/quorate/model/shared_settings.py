@@ -16,8 +16,8 @@ class SharedKey(msgspec.Struct, frozen=True, kw_only=True):
     """The declaration of a shared setting. The field itself gives the name, the default and the type: int, bool or str."""
 
     text: str  # for the reference page
-    # The setting's own number among the rules (feature levels) in `entries`. It keeps its default until all members
-    # support them.
+    # The version of the replicated log's rules (see `entries`) that introduced this setting. The setting keeps its
+    # default until all members support that version.
     rules: int
     minimum: int | None = None
     maximum: int | None = None

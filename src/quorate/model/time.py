@@ -28,7 +28,7 @@ INTERVAL_MS_MAX = 100 * 365 * DAY * 1000  # now plus this interval still fits in
 
 
 class Duration(NamedTuple):
-    """Calendar-aware span; add it with `add_duration`."""
+    """A calendar-aware time span. Add it to a moment with `add_duration`."""
 
     years: int = 0
     months: int = 0
@@ -178,7 +178,7 @@ _DURATION = lazy_pattern(r"(-?\d{1,100})([YMWDHS])")
 
 
 def parse_duration(text: str) -> Duration:
-    """An ISO 8601 duration such as P1Y2M3DT4H5M6S. Each part may be negative, as in P-1M. Raises ValueError."""
+    """Parse an ISO 8601 duration such as P1Y2M3DT4H5M6S. Each part may be negative, as in P-1M. Raises ValueError."""
     text = text.strip()
     if not text.startswith("P") or len(text) < 2:
         raise SaidError(say("values.no-duration", text=text))

@@ -1,9 +1,10 @@
 """The data types of a rolling update of the nodes: the replicated run, and the reports of each node's updater
 (docs/update.md).
 
-`Updates` is replicated state: one line of JSON in a property set that the cluster owns (`model/cib/update_marks`). Each
-step of a run gives the nodes an *order*. A node reports the `OrderResult` in a private attribute. The attribute is lost
-when the node leaves, and the updater then publishes it again from its own disk.
+`Updates` is replicated state: one line of JSON in a property set that the cluster owns (`model/cib/update_marks`). A
+*run* is one update of the whole cluster, and a *turn* is one node's part in it. Each step of a run gives the nodes an
+*order* (an instruction, such as to download or install). A node reports the `OrderResult` in a private attribute. The
+attribute is lost when the node leaves, and the updater then publishes it again from its own disk.
 """
 
 from __future__ import annotations
@@ -18,8 +19,8 @@ from quorate.model.untrusted import decode_attribute
 
 RESULT_ATTRIBUTE: Final = "quorate-update"  # the node attribute that holds the `OrderResult`
 STEP: Final = "update:"  # the id prefix of the changes that an update makes
-EARLIER_MAX = 12  # finished runs that are kept
-STOPS_MAX = 5  # per run
+EARLIER_MAX = 12  # How many finished runs are kept.
+STOPS_MAX = 5  # How many stop reasons are kept per run.
 LISTED_MAX = 300  # packages listed in one result
 TEXT_MAX = 600  # characters of a problem or a note
 _NAME_MAX = 128  # characters of the name or version of a package
@@ -35,13 +36,13 @@ class UpdateStep(enum.Enum):
     SURVEYING = "surveying"  # each node finds out what it would install
     PLANNED = "planned"  # an operator reviews the plan
     FETCHING = "fetching"  # each node downloads
-    WAITING = "waiting"  # for the time window, and for the cluster to be idle
+    WAITING = "waiting"  # Waiting for the time window, and for the cluster to be idle.
     CLEARING = "clearing"  # the node asks whether the cluster can do without it
     EMPTYING = "emptying"  # services move off the node
     INSTALLING = "installing"  # the node leaves, installs, reboots, and joins
-    CHECKING = "checking"  # whether it could start the services
+    CHECKING = "checking"  # The node checks whether it could start the services.
     RETURNING = "returning"
-    WATCHING = "watching"  # monitoring its services, and running the user's check
+    WATCHING = "watching"  # The node's services are monitored, and the user's check is run.
     FINISHING = "finishing"  # services move to where the configuration prefers them
     HELD = "held"
     STOPPED = "stopped"
@@ -66,7 +67,7 @@ class Options(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     reboot: Reboot = "when-needed"
     program: tuple[str, ...] = ()  # a command to run instead of the package manager
-    check: tuple[str, ...] = ()
+    check: tuple[str, ...] = ()  # The user's command that checks a node after its update.
     between: tuple[int, int] | None = None  # the time window in minutes of the day, by the DC's clock
     hold_after: int = 0
     timeout_s: int = 1800  # for each step
@@ -160,7 +161,7 @@ class Updates(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Package(msgspec.Struct, frozen=True, array_like=True):
-    """A package that an update installs. `former` is the installed version, or "" for a new package."""
+    """A package that an update installs. `installed_version` is "" for a new package."""
 
     name: str
     version: str

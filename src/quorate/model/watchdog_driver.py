@@ -27,9 +27,9 @@ class DriverLimits(msgspec.Struct, frozen=True, kw_only=True):
     """The capabilities of a watchdog driver. All fields are 0 or empty if the kernel reports nothing."""
 
     identity: str = ""
-    least_s: int = 0  # the minimum timeout
-    most_s: int = 0  # the maximum timeout; 0: no limit
-    is_for_good: bool = False  # nowayout: once armed, it cannot be disarmed
+    least_s: int = 0
+    most_s: int = 0  # 0 means no limit.
+    is_for_good: bool = False  # Once armed, it cannot be disarmed.
 
     @property
     def identity_suffix(self) -> str:

@@ -110,9 +110,9 @@ def fixed_zone(offset: int) -> Zone:
 
 
 def find_zone(variable: str | None, read: Callable[[str], bytes]) -> Zone:
-    """Return the zone that the environment variable TZ selects. `variable` is its value, or None if it is unset.
+    """Return the zone that the environment variable TZ selects. `tz_value` is its value, or None if it is unset.
 
-    `read` returns the contents of a file or raises OSError. As in the C library, an invalid value means UTC.
+    `read_file` returns the contents of a file or raises OSError. As in the C library, an invalid value means UTC.
     """
     text = LOCAL_FILE if variable is None else variable.removeprefix(":")
     if not text:

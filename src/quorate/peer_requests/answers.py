@@ -1,8 +1,9 @@
-"""Forwards operators' answers to alerts, as signed tokens, from the network-facing receiver process to the manager.
+"""Forwards operators' answers to alerts, as signed tokens, from the network-facing receiver process to the manager
+(quorate's main daemon).
 
-The receiver has no privileges of its own. This module decides nothing: it forwards only the token, whatever else the
-receiver sends, and the manager does what the cluster has signed. Each connection carries one request and one reply, as
-frames (`frames`).
+This runs in the peer RPC service, because the receiver has no privileges of its own. This module decides nothing: it
+forwards only the token, whatever else the receiver sends, and the manager does what the cluster has signed. Each
+connection carries one request and one reply, as frames (`frames`).
 """
 
 from __future__ import annotations
@@ -29,9 +30,7 @@ REQUEST_SECONDS = 5.0
 
 
 class AnswerSocket:
-    """The socket on which the peer RPC service accepts answers from the receiver. `manager` is the path of the
-    manager's socket.
-    """
+    """The socket on which the peer RPC service accepts answers from the receiver."""
 
     def __init__(self, manager: Path) -> None:
         self._manager = manager

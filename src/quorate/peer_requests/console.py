@@ -1,5 +1,5 @@
-"""Maintains the files that the console needs: a TLS certificate that is renewed automatically, and the credential
-registry (`Book`).
+"""Maintains the files that the web console needs: a TLS certificate that is renewed automatically, and the credential
+registry (`CredentialRegistry`).
 
 The console has no root privileges. It reads the certificate from `RUN_DIR/console`, a directory that belongs to root
 and the console's group. The registry, with which the `visitors` package authenticates users, is there too but is

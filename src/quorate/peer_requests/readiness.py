@@ -196,9 +196,9 @@ def _run_check(check: Look) -> Readiness:
     except programs.NotChecked as refusal:
         raise CommandFailed(Exit.ERROR, str(refusal)) from None
     if result.code is None:
-        raise CommandFailed(Exit.TIMEOUT, f"the look at {check.node} did not end within {CHECK_SECONDS:g} s")
+        raise CommandFailed(Exit.TIMEOUT, f"the readiness check on {check.node} did not finish within {CHECK_SECONDS:g} s")
     try:
         return decode_readiness(result.data)
     except msgspec.MsgspecError:
-        last = result.errors.strip().splitlines()[-1:] or ["it ended without an answer"]
-        raise CommandFailed(Exit.ERROR, f"the look at {check.node} failed: {last[0]}") from None
+        last = result.errors.strip().splitlines()[-1:] or ["it exited without an answer"]
+        raise CommandFailed(Exit.ERROR, f"the readiness check on {check.node} failed: {last[0]}") from None

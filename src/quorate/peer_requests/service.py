@@ -1,10 +1,12 @@
-"""The process of the peer RPC service (the "courier").
+"""The process of the peer RPC service ("courier" in socket and log names), which lets a program on one node ask other
+nodes to do something.
 
 It is a member of a cluster-wide group, accepts requests from root on a local socket, executes other nodes' requests in
-threads, and authenticates the console's users (`visitors`).
+threads, and authenticates the web console's users (the package `visitors`).
 
-It rejoins the group when its membership ends because the manager or the engine was restarted. When partitions merge,
-one node of each offers the secrets that it has, so that a node that was offline gets them before it needs them.
+It rejoins the group when its membership ends because the manager (the main daemon) or the engine (the membership layer)
+was restarted. When partitions merge, one node of each offers the secrets that it has, so that a node that was offline
+gets them before it needs them.
 """
 
 from __future__ import annotations
@@ -65,7 +67,7 @@ class OpenPeerRequests:
         node does not exist.
         """
         if len(self._open) >= REQUESTS_MAX:
-            raise ValueError(f"{REQUESTS_MAX} errands are under way; try again")
+            raise ValueError(f"{REQUESTS_MAX} requests are already in progress; try again")
         targets = tuple(dict.fromkeys(nodes)) if nodes is not None else tuple(sorted({*self._nodes, *self.members}))
         if unknown := [name for name in targets if name not in self._nodes and name not in self.members]:
             raise ValueError(f"{', '.join(unknown)}: no such node; the cluster has {', '.join(self._nodes)}")
@@ -327,7 +329,7 @@ class PeerRpcService:
         membership = self._group
         if membership is None:
             return PeerAnswers(
-                problem="this node is not in the cluster yet (or no more); try again when `crm_mon -1` shows it"
+                problem="this node is not in the cluster yet (or no longer); try again when `crm_mon -1` shows it"
             )
         key = secrets.token_hex(8)
         try:

@@ -1,4 +1,4 @@
-"""Models of arbiters (external tie-breakers that decide which partition may continue), with their faults.
+"""The simulator's models of arbiters (external tie-breakers that decide which partition may continue), with faults.
 
 Each location of an arbiter has its own model, so the old and the new location of a moved arbiter can vote for different
 partitions.
@@ -29,9 +29,9 @@ class ArbiterModel(msgspec.Struct):
     """One arbiter outside the cluster."""
 
     arbiter: Arbiter
-    rate: int = 0  # How fast its clock runs, in ppm.
+    rate: int = 0  # How much faster its clock runs than real time.
     is_down: bool = False
-    slow_ns: int = 0
+    slow_ns: int = 0  # The extra time that a request and its reply take together.
     # The nodes that cannot reach it. Never iterated, so its order does not matter.
     cut: set[str] = msgspec.field(default_factory=set)
     # For a vetoing arbiter, the verdict for each node that does not get CLEAR.
@@ -42,7 +42,7 @@ class ArbiterModel(msgspec.Struct):
     lineage: int = 0
     until: int = 0  # The end of the lease, by its own clock.
     closed_until: int = 0  # After a restart it grants nothing until then, by its own clock.
-    longest_ms: int = 0  # The longest lease that it has granted.
+    longest_ms: int = 0
     last_token: int = 0  # The highest token that it has issued, including for the locks of other clusters.
 
     def clock(self, now: int) -> int:

@@ -1,7 +1,9 @@
-"""The simulated cluster: nodes, links, arbiters, fence devices and agents, built from any settings and any CIB.
+"""The simulated cluster: nodes, links, arbiters (third parties that decide a split), fence devices and agents, built
+from any settings and any CIB.
 
-Every campaign with complete nodes uses it, and so do `quorate prove` and `quorate what-if`. The cluster itself contains
-no faults and no invariants. Faults (`faults`) act on it, and checkers observe it (`observers`). See
+Every campaign (a kind of run of `quorate simulate`) with complete nodes uses it, and so do `quorate prove` and
+`quorate what-if`. The cluster itself contains no faults and no invariants. Faults (`faults`) act on it, and checkers
+observe it (`observers`). The engine is the membership and messaging layer. See
 docs/decisions/0490-one-simulated-cluster.md.
 """
 
@@ -218,6 +220,7 @@ class SimulatedCluster:
         return "\n".join(self.nodes)
 
     def reach(self, node: SimulatedNode, effect: fx.CallRemote | fx.ToRemote | fx.HangUp) -> None:
+        """Execute a manager's effect on its connection to a remote node."""
         self.calls.perform(node, effect)
 
     def hang_up(self, node: SimulatedNode) -> None:
@@ -283,6 +286,7 @@ class SimulatedCluster:
     def ask(
         self, node: str, request: protocol.Request, on_answer: Callable[[protocol.Answer], None] | None = None
     ) -> None:
+        """Send a client request to a node's manager. `on_answer` is called with the reply."""
         if on_answer is not None:
             self._answer_callbacks[request.serial] = on_answer
         self.nodes[node].ask(1, request)

@@ -24,7 +24,7 @@ class Expected(msgspec.Struct, frozen=True, kw_only=True):
     """What the configuration requires of one primitive."""
 
     active: int  # The number of nodes that it should be active on.
-    least: int  # The minimum number, which is lower than `active` if it is colocated with others.
+    least: int  # The minimum number, which is lower than `active_count` if it is colocated with others.
     promoted: int  # The number of promoted instances.
     parameters: Mapping[str, str]
     is_unique: bool = False

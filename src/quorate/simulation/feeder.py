@@ -1,8 +1,9 @@
 """The watchdog of a simulated node, and its feeder: the process that feeds the watchdog while the node keeps its
 promise.
 
-A promise is the node's commitment to self-fence if it is cut off for too long. The feeder's decisions are made by the
-real code (`core/promises/feeding`).
+A promise is the node's commitment to self-fence if it is cut off for too long. Heartbeats renew it (`Renewals`), and
+the manager says in `FeederTerms` which promise to enforce. The feeder's decisions are made by the real code
+(`core/promises/feeding`).
 """
 
 from __future__ import annotations

@@ -26,15 +26,16 @@ class SimulatedDisk(msgspec.Struct):
     that.
     """
 
-    promised: int = 0
-    position: Position = msgspec.field(default_factory=lambda: Position(0, 0))
+    promised: int = 0  # the highest epoch of the replicated log that the node has promised
+    position: Position = msgspec.field(default_factory=lambda: Position(0, 0))  # the log position of `cib`
     lineage: int = 0
     dirty: bool = False
     forked: str = ""
     cib: bytes | None = None
     journal: list[tuple[Position, bytes]] = msgspec.field(default_factory=list)
-    promises: bytes = b""
-    counter: int = 0
+    promises: bytes = b""  # the encoded table of self-fencing promises
+    counter: int = 0  # the engine's stored view counter
+    # serialized CIBs of forked histories that were saved, by name
     forks: dict[str, bytes] = msgspec.field(default_factory=dict)
     alerts: list[alert_model.Record] = msgspec.field(default_factory=list)
     settings: Agreed | None = None  # the cluster-wide settings that the engine reads at its next start
@@ -42,7 +43,7 @@ class SimulatedDisk(msgspec.Struct):
     is_full: bool = False  # the disk is full and its reserve is used up: writes fail
     needs_reserve: bool = False  # the disk is full, but writes still fit into the reserve
     delay_ns: tuple[int, int] = DISK_DELAY_NS
-    busy_until: int = 0
+    busy_until: int = 0  # the time at which the last queued write completes
 
 
 class RunningAction(msgspec.Struct):
@@ -76,7 +77,9 @@ class SimulatedMachine(msgspec.Struct):
     disk: SimulatedDisk = msgspec.field(default_factory=SimulatedDisk)
     # the services that run in this boot, by resource instance
     services: dict[str, RunningService] = msgspec.field(default_factory=dict)
+    # the actions in progress, by key
     agents: dict[str, RunningAction] = msgspec.field(default_factory=dict)
+    # the data of the manager's last `SaveFacts` effect, which is kept in the run directory
     facts: bytes = b""
     is_run_full: bool = False  # the run directory is full, so `facts` cannot be updated
     powered_off_at: int = -1
@@ -113,7 +116,7 @@ class SimulatedMachine(msgspec.Struct):
 
 # As in the real supervisor, a process that exits is restarted: at once the first time, then after growing delays.
 RESTART_DELAYS_NS = tuple(ms * MILLISECOND for ms in (0, 100, 250, 500, 1000, 2000, 5000))
-STEADY_NS = 30 * SECOND
+STEADY_NS = 30 * SECOND  # a process that has run for this long is restarted at once again
 MANAGER_FAILURES_MAX = 5
 MANAGER_FAILURES_NS = 60 * SECOND
 START_NS = 200 * MILLISECOND

@@ -51,11 +51,11 @@ def busy_reason(cluster: SimulatedCluster) -> str:
     if dc is None:
         return "there is no DC"
     if len(indexes) > 1:
-        return "an entry is on its way"
+        return "a log entry is in flight"
     if not dc.controller.is_idle:
         return f"the DC is in {dc.controller.state_name}"
     if any(fence.is_open for fence in dc.state.fences.values()):
-        return "a fencing is owed"
+        return "fencing is pending"
     return ""
 
 
@@ -94,7 +94,7 @@ def check(cluster: SimulatedCluster) -> None:
     assert dc is not None
     digests = {node.manager.state.digest() for node in cluster.nodes.values() if node.manager is not None}
     if len(digests) > 1:
-        raise Violation("replicas-differ", "at rest the replicas differ")
+        raise Violation("replicas-differ", "the replicas of the idle cluster differ")
     expectations = expected_resources(dc.state.cib.configuration, machine_count(cluster))
     check_known(cluster)
     for node in cluster.all_nodes.values():
@@ -134,7 +134,7 @@ def _check_pending(cluster: SimulatedCluster, dc: Manager) -> None:
         resource, record = history.get("id"), history.find("lrm_rsc_op[@op-status='-1']")
         if record is not None and resource not in in_flight:
             raise Violation(
-                "pending-for-ever", f"{resource} {record.get('operation')} is shown as under way, and nothing runs"
+                "pending-for-ever", f"{resource} {record.get('operation')} is shown as pending, but nothing runs"
             )
 
 

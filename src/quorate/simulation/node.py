@@ -1,8 +1,10 @@
-"""A simulated node: the manager and the disk of one machine, driven in the same way as the daemon drives them.
+"""A simulated node: the manager (the cluster resource manager) and the disk of one machine, driven in the same way as
+the daemon drives them.
 
 The node passes events to the manager and executes the effects that it returns. It makes no cluster decisions itself.
-Power and processes are modelled in `supervisor`, a subclass in `engines` adds the engine, and `SimulatedRunner` runs
-the agents. The feeder is the process that feeds the watchdog.
+Power and processes are modelled in `supervisor`, a subclass in `engines` adds the engine (membership and messaging),
+and `SimulatedRunner` runs the agents. The feeder is the process that feeds the watchdog. An arbiter is an external
+tie-breaker.
 """
 
 from __future__ import annotations
@@ -69,7 +71,7 @@ class SimulatedNode(SimulatedSupervisor):
     before_start: Callable[[], None] | None = (
         None  # called once, after the manager has decided on a start and before it acts
     )
-    _wall_reported = 0
+    _wall_reported = 0  # the wall clock time that was last passed to the manager
     _first_arbiters: tuple[Arbiter, ...] = ()  # the arbiters in the settings with which the manager started
 
     def __init__(self, machine: SimulatedMachine, around: Surroundings, manager: ManagerConfiguration) -> None:
@@ -77,6 +79,7 @@ class SimulatedNode(SimulatedSupervisor):
         self.make_manager: Callable[[ManagerConfiguration], Manager] = Manager
         self.runner = around.runner_for(self)
         self._incarnations = 0
+        # holds back the engine's events while the nodes wait for each other after an engine switch
         self._meeting = Meeting()
         self.feeder = SimulatedFeeder(around.world, self, manager.watchdog_ms)
         self.reset_ns = REBOOT_NS  # the time from a reset by the feeder or the watchdog to the next boot

@@ -50,7 +50,7 @@ class Observer:
         """Called when a fence device executes its request, or pretends to."""
 
     def on_fence_power_off(self, by: str, target: str, ordered: int) -> None:
-        """Called when a fence device really powers a node off. `ordered` is the time of the request."""
+        """Called when a fence device really powers a node off. `requested_at` is the time of the request."""
 
     def on_power_lost(self, node: str) -> None:
         """Called when a running machine has lost power."""

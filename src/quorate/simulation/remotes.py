@@ -1,4 +1,5 @@
-"""Simulated remote nodes: a machine that runs `quorate remote`, and the connections over which managers control it.
+"""Simulated remote nodes: a machine that runs `quorate remote`, and the connections over which the members' managers
+control it.
 
 This module makes no cluster decisions. `SimulatedRemote` drives `core/remotes/node` as the daemon does, with the agents
 of the simulated cluster. `RemoteCalls` carries the messages of both ends, in order and with a delay, as long as the
@@ -191,7 +192,7 @@ class RemoteCall(msgspec.Struct, eq=False):
 
 
 class RemoteCalls:
-    """All connections to remote nodes. `perform` executes the managers' effects on them."""
+    """All connections to remote nodes. `execute_effect` executes the managers' effects on them."""
 
     def __init__(self, cluster: RemoteSurroundings) -> None:
         self._cluster = cluster

@@ -86,6 +86,7 @@ def kind_of(agent: str) -> AgentKind:
 
 
 class SimulatedResult(msgspec.Struct, frozen=True):
+    """The exit code and the duration of one agent action."""
     rc: int
     ns: int
     hangs: bool = False
@@ -105,7 +106,8 @@ class SimulatedAgents:
 
     def __init__(self, between: Callable[[int, int], int]) -> None:
         self._between = between
-        self.times: Callable[[str, fx.RunAgent], int | None] = lambda node, effect: None  # ns
+        # returns an action's duration in nanoseconds, or None for the default
+        self.times: Callable[[str, fx.RunAgent], int | None] = lambda node, effect: None
         # (node, resource, operation); used for membership tests only
         self.failing: set[tuple[str, str, str]] = set()
         self.hanging: set[tuple[str, str, str]] = set()

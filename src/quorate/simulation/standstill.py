@@ -1,4 +1,5 @@
-"""Check that the cluster never stalls: a member that cannot receive messages must soon leave the view.
+"""Check that the simulated cluster never stalls: a member that cannot receive messages must soon leave the view (the
+agreed membership).
 
 The check polls from outside. It fails if a node has messages to send, to receive or to commit, and makes no progress
 for more than two token timeouts. By then an unresponsive member must have left the view. The check is suspended while a
@@ -57,7 +58,7 @@ class Standstill:
             elif now - progress.since > limit:
                 members, seconds = " ".join(map(str, replication.view.members)), (now - progress.since) / SECOND
                 raise Violation(
-                    "stands-still", f"{name} is together with {members}, and for {seconds:.1f} s nothing gets through"
+                    "stands-still", f"{name} is in a view with {members}, and for {seconds:.1f} s nothing gets through"
                 )
 
 

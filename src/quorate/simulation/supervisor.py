@@ -1,6 +1,8 @@
 """The power and the processes of a simulated node. The processes start, exit and hang as under the real supervisor.
 
-`SimulatedNode` adds the behaviour of the manager process, and its subclasses in `engines` add the engine.
+A node has two processes: the engine (membership and messaging) and the manager (the cluster resource manager).
+`SimulatedNode` adds the behaviour of the manager process, and its subclasses in `engines` add the engine. The feeder is
+the process that feeds the watchdog.
 """
 
 from __future__ import annotations
@@ -41,14 +43,14 @@ class SimulatedSupervisor:
         self, machine: SimulatedMachine, around: SupervisorSurroundings, manager: ManagerConfiguration
     ) -> None:
         self.machine = machine
-        self.around = around
+        self.around = around  # the simulated cluster, as far as the node needs it
         self.manager_configuration = manager
         self.manager: Manager | None = None
         self.engine_process = SimulatedProcess()
         self.manager_process = SimulatedProcess()
-        self.departed = False
+        self.departed = False  # the cluster software has left the cluster and exited
         self.gave_up = False  # the supervisor has given up on a manager that keeps failing
-        self.runs_engine = manager.engine
+        self.runs_engine = manager.engine  # the name of the engine that runs now
         self._requested_switch: fx.SwitchEngine | None = None
         self.lacks_engines: set[str] = set()  # engines that cannot start here
         self.slow_engines: dict[str, int] = {}  # engine -> its start delay in ns during an engine switch

@@ -38,7 +38,7 @@ class TaskModel:
 
 
 class SimulatedUpdater:
-    """The updater of one machine. It runs whenever its machine is on, until `end` is called."""
+    """The updater of one machine. It runs whenever its machine is on, until `stop` is called."""
 
     def __init__(self, cluster: SimulatedCluster, node: SimulatedNode, task_model: TaskModel) -> None:
         self._cluster, self._node, self._task_model = cluster, node, task_model
@@ -131,7 +131,7 @@ class SimulatedUpdater:
             self._cluster.world.after(self._task_model.duration_ns(name, task), finish)
 
     def _leave(self, then: Callable[[], None], boot: int | None = None) -> None:
-        """Stop the cluster software as `systemctl stop` does, and call `then` when the node has left."""
+        """Stop the cluster software as `systemctl stop` does, and call `on_left` when the node has left."""
         node = self._node
         boot = node.machine.boot if boot is None else boot
         if not node.machine.is_on or boot != node.machine.boot:

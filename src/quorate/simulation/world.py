@@ -51,6 +51,7 @@ class World:
         self.digest = 0
         self.trace: deque[str] = deque(maxlen=TRACE_LINES)
         # random incarnation id -> the life of its computer in which it was issued
+        # random incarnation id -> the `boot_count` of its computer when it was issued
         self.births: dict[int, int] = {}
         self._queue: list[tuple[int, int, Action]] = []
         self._order = 0
@@ -123,7 +124,7 @@ class Computer:
 
     While it is paused, it buffers what arrives. Datagrams beyond BACKLOG_MAX are lost, as in a full socket buffer. When
     it resumes, it handles the buffered events first and then its overdue timers, all at that moment. A crash discards
-    everything. `life` counts the starts.
+    everything. `boot_count` counts the starts.
     """
 
     def __init__(self, world: World, name: str) -> None:

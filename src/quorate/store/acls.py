@@ -1,4 +1,5 @@
-"""Track whether ACLs restrict the members of the group haclient. Only the manager knows that, so the store asks it.
+"""Track whether ACLs restrict the members of the group haclient. Only the manager (the cluster resource manager) knows
+that, so the key-value store asks it.
 
 The manager is asked for each request of a member, so a change of `enable-acl` takes effect at once. While the manager
 does not answer, its last answer in this boot applies, so claims (named locks) keep working while the manager or the

@@ -1,5 +1,5 @@
-"""The store process on a node whose store was disabled after a fault. It runs `core/store/disabled`, and reports the
-fault to the manager.
+"""The store process on a node whose replicated key-value store was disabled after a fault (an unexpected exception). It
+runs `core/store/disabled`, and reports the fault to the cluster manager.
 
 It opens none of the store's files and never exits by itself. The bug may be in code that it shares with the working
 store, so each task is retried separately while the others keep running.

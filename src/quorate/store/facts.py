@@ -1,7 +1,7 @@
-"""Exchange facts between the store and the manager of its node.
+"""Exchange facts between the two-node replicated store and the manager (the cluster resource manager) of its node.
 
 From the manager, the store learns which boot of the other node is off, and whether this partition may take over. To the
-manager, it reports what this node has "won": the claims and keys that it holds in the store.
+manager, it reports what this node has "won": the claims (named locks) and keys that it holds in the store.
 
 "Off" means that a fence device or an operator has confirmed a power cut or a reset. A device that only takes away a
 disk or a network port says nothing about the node's memory, and does not count. Neither does the expiry of a watchdog
@@ -94,7 +94,7 @@ class PublishedKeys:
         self._published = None
 
     async def publish(self, get: Get, set_: Set) -> None:
-        """Set and delete attributes until they match `desired`."""
+        """Set and delete attributes until they match `desired_names`."""
         if self.desired is None:
             return
         if self._published is None:
@@ -110,10 +110,10 @@ class PublishedKeys:
 
 
 def wait_reason(status: protocol.StatusReply, other: str, *, is_off: bool, is_maintenance: bool) -> Sentence | None:
-    """Return the manager's reason why the store must wait while the other node is offline, or None if it has none.
+    """Return the manager's reason why the store must wait while the node `peer` is offline, or None if it has none.
 
     Users see this reason with each refusal.
-    `is_off` says whether the store considers the other node off.
+    `is_off` says whether the store considers the peer off.
     `is_maintenance` says whether the whole cluster is in maintenance mode.
     """
     presence = next((node.presence for node in status.nodes if node.name == other), "")
@@ -142,9 +142,9 @@ WON_DELAY_MS = 500  # what this node has won is written to the manager's log at 
 def peer_state(
     status: protocol.StatusReply, other: str, *, is_power: Callable[[protocol.FenceRecord], bool]
 ) -> ManagerReport:
-    """Return what the manager's status says about the other node.
+    """Return what the manager's status says about the node `peer`.
 
-    `is_power` returns whether a fencing has cut the power or reset the machine.
+    `is_power_fencing` returns whether a fencing has cut the power or reset the machine.
     """
     node = next((node for node in status.nodes if node.name == other), None)
     if node is None or not status.configuration_synced:

@@ -1,4 +1,4 @@
-"""The records that a failed store process leaves in the run directory for its successor.
+"""The records that a failed process of the replicated key-value store leaves in the run directory for its successor.
 
 The next process consumes the fault record and runs as a disabled store (`disabled`). So the process after that, which
 `quorate reload` starts, tries the real store again.
@@ -17,7 +17,7 @@ from quorate.model.untrusted import decode_msgpack
 
 FAULT_FILE = "store.fault"
 STALLS_FILE = "store.stalls"
-STALLS_MAX, STALLS_NS = 4, 120 * SECOND
+STALLS_MAX, STALLS_NS = 4, 120 * SECOND  # this many stalls within this time disable the store
 
 
 class StoreFault(msgspec.Struct, frozen=True):

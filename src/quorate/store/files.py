@@ -78,11 +78,11 @@ class Files:
             disk = identity.read_text(encoding="ascii").strip()
         except FileNotFoundError:
             if numbers:
-                raise Damaged("there are values, and no identity") from None
+                raise Damaged("there are values, but no disk identity") from None
             disk = secrets.token_hex(12)
             atomic_file.write(identity, disk.encode() + b"\n", 0o600)
         if not _IDENTITY.fullmatch(disk):
-            raise Damaged("the identity makes no sense")
+            raise Damaged("the disk identity is invalid")
         if any(int(match[1]) > max(numbers, default=0) for match in self._numbered_files()):
             raise Damaged("the image of a journal is missing")
         if not numbers:
@@ -113,7 +113,7 @@ class Files:
             offset += _HEADER.size + len(body)
         if offset < len(data):
             if not _is_torn(data, offset):
-                raise Damaged("a record in the midst of the journal is damaged")
+                raise Damaged("a record in the middle of the journal is damaged")
             with open(path, "r+b") as file:
                 file.truncate(offset)
                 os.fsync(file.fileno())
@@ -188,8 +188,8 @@ class Writer:
 
 
 # Writes do not block the store: a thread performs them in order, and queued appends share one sync. If the thread hangs
-# in the disk, the next `Replace` gets a new thread, and the old one is abandoned. If more than `HANGING_MAX` threads
-# would hang, the write is refused at once.
+# in the disk, the next `Replace` gets a new thread, and the old one is abandoned. If more than `HUNG_THREADS_MAX`
+# threads would hang, the write is refused at once.
 
 
 HANGING_MAX = 3
@@ -204,7 +204,7 @@ class WriterThread:
         self._writer, self._post = writer, post
         self.jobs: queue.SimpleQueue[tuple[Save | Replace, int] | None] = queue.SimpleQueue()
         self.busy_since = 0
-        self._is_torn = False
+        self._is_torn = False  # a write has failed, so appends are refused until the next image is written
         self.thread = threading.Thread(target=self._run, name="store-disk", daemon=True)
         self.thread.start()
 

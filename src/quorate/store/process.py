@@ -1,4 +1,6 @@
-"""The entry point of the store process. It runs the store, or a disabled stand-in if the previous process has failed."""
+"""The entry point of the process that runs the replicated key-value store. If the previous process has failed, it runs
+a disabled store instead.
+"""
 
 from __future__ import annotations
 

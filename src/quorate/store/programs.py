@@ -1,8 +1,9 @@
-"""Serve the local clients of the store: their connections, requests, replies and watches.
+"""Serve the local clients of the replicated key-value store: their connections, requests, replies and watches.
 
-The etcd gateway has a socket of its own. It serves many users and is unprivileged, so it gets no access to claims
-(named locks) or other internal data of the store. The authorization table says who may make which request, and how much
-each user may hold.
+The etcd gateway (the process that serves etcd's API) has a socket of its own. It serves many users and is unprivileged,
+so it gets no access to claims (named locks) or other internal data of the store. The authorization table (`STORE`,
+`STORE_FOR_GATEWAY`) says who may make which request, and how much each user may hold. A "member" is a member of the
+group haclient.
 """
 
 from __future__ import annotations
@@ -72,10 +73,13 @@ class StorePrograms:
         self._role_of_member, self._on_error = role_of_member, on_error
         self._group = credentials.group_id(credentials.GROUP)
         self._number = 0
+        # request number -> (connection, the client's own number of the request)
         self._pending: dict[int, tuple[asyncio.StreamWriter, int]] = {}
         self._connections: ConnectionQuota[asyncio.StreamWriter] = ConnectionQuota(STORE.limits[CONNECTIONS])
         self._gateways: ConnectionQuota[asyncio.StreamWriter] = ConnectionQuota(STORE_FOR_GATEWAY.limits[CONNECTIONS])
-        self._members_watches: dict[tuple[asyncio.StreamWriter, int], int] = {}  # -> the uid of its user
+        # (connection, watch number) -> the uid of its user
+        self._members_watches: dict[tuple[asyncio.StreamWriter, int], int] = {}
+        # uid -> the number of its connections that wait for their rejection
         self._rejecting: Counter[int] = Counter()
         self._quotas = Quotas(store, clock.now())
         self.because: Sentence | None = None  # what the manager is waiting for

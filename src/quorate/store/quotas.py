@@ -54,6 +54,7 @@ class Quotas:
         self._store = store
         self._shared_budget = _Budget(_LIMITS[access.CHANGES].others, now)
         self._budgets: dict[int, _Budget] = {}
+        # request number -> (uid, request, its growth)
         self._open: dict[int, tuple[int, requests.Request, _Growth]] = {}
         self._lease_owners: dict[int, int] = {}
         self._claim_owners: dict[str, tuple[int, str]] = {}  # claim name -> (uid, holder)

@@ -1,5 +1,6 @@
-"""The store process of a node. It connects the state machine of `core/store` to the disk, the engine's group, the
-manager and the clients.
+"""The process that runs the two-node replicated key-value store on a node. It connects the state machine of
+`core/store` to the disk, the engine's process group (ordered messaging between the nodes), the cluster manager and the
+clients.
 
 The process rejoins the group when its membership has ended. While it is in no group, a node that serves alone keeps
 serving.
@@ -8,8 +9,9 @@ An exception in the state machine, an effect, a task or the disk thread disables
 fault and exits at once, because its memory may hold a half-applied entry. An exception in the handler of one connection
 only closes that connection.
 
-A claim is a named lock under which a command runs. `ReplicaSet` is the in-sync replica set. The `UnbrokenMark` in the run
-directory records that this node has missed no change in this boot.
+A claim is a named lock under which a command runs. `ReplicaSet` is the in-sync replica set. The `UnbrokenMark` in the
+run directory records that this node has missed no change in this boot. What a node has "won" are the claims and keys
+that it holds.
 """
 
 from __future__ import annotations
@@ -56,7 +58,7 @@ from .programs import ClientRequest, StorePrograms
 
 GROUP = "quorate.store"
 MARK = "store.mark"
-FORK = "store-fork-"
+FORK = "store-fork-"  # the prefix of the files with discarded values
 REJOIN_SECONDS = 0.3
 LOST_SECONDS = 1.0  # if no new view has come by then, a message was lost within the view
 HANGS_NS = 3 * SECOND
@@ -204,7 +206,7 @@ class StoreService:
         if time.process_time() - cpu_seconds >= BUSY_SECONDS:
             with contextlib.suppress(OSError):  # without the record, the next process tries again
                 if faults.count_stall(self._paths.run, clock.now()) >= faults.STALLS_MAX:
-                    self.disable(TimeoutError("the store's process stalls again and again"))
+                    self.disable(TimeoutError("the store's process stalls repeatedly"))
         os._exit(75)
 
     async def _run_group(self) -> None:

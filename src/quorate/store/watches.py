@@ -1,4 +1,4 @@
-"""Keep the recent changes of the store, and deliver them to watches in bounded slices.
+"""Keep the recent changes of the key-value store, and deliver them to watches in bounded slices.
 
 A commit only appends to the history. Each watch has a position in it, and `deliver` advances the watches in turn. A
 watch gets every change once, in order and in whole revisions, or it is cancelled with `WatchEnded`.

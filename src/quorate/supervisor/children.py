@@ -42,7 +42,7 @@ class Child(msgspec.Struct):
     """A process that the supervisor starts.
 
     If `program` is a list of arguments, it is executed. If it is a function, it is called in a fork and returns the
-    exit code. A child with `listens` is passed the bound sockets under the same names.
+    exit code. A child with `listen_addresses` is passed the bound sockets under the same names.
 
     The manager is started with the `STOPS` signals blocked, so that they stay pending until it reads them: it may be
     asked to shut down from its first moment.
@@ -192,6 +192,7 @@ class SettingsWatcher:
         self._settings, self._config, self._log = node_settings, config, log
         self._path = places.places(node_settings).state / kept_settings.NAME
         self._run_dir = places.places(node_settings).run
+        # A change mark identifies the version of a file that was last seen.
         self._seen, self._file_seen = change_mark(self._path), change_mark(config)
         self._coming_seen = change_mark(coming.list_path(self._run_dir))
 

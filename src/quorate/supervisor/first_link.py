@@ -48,7 +48,7 @@ def wait_for_first_link(
             if is_overdue and not _has_agreed_link(node_settings, paths.state):
                 raise LinkError(problem)
             # systemd holds up the boot until the unit is ready, and a later unit may bring the address.
-            notifier.report_waiting(f"Waits for a heartbeat link: {problem}", is_ready=is_overdue)
+            notifier.report_waiting(f"Waiting for a heartbeat link: {problem}", is_ready=is_overdue)
             received = signal.sigtimedwait(_SIGNALS, _RETRY_SECONDS)
             if received is not None and received.si_signo != signal.SIGHUP:
                 return None

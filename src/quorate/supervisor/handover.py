@@ -35,7 +35,7 @@ try:
 except BaseException:
     import traceback
     traceback.print_exc()
-    print("quorate cannot go on from the installed files; its services run on, and it tries again. Install quorate again", file=sys.stderr)
+    print("quorate cannot continue from the installed files; its services keep running, and it will retry. Reinstall quorate", file=sys.stderr)
     time.sleep(2)
     os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])
 sys.exit(supervisor())

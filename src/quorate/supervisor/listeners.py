@@ -117,4 +117,4 @@ class Listeners:
         """Log why a socket cannot be bound, once."""
         if self._logged_errors.get(name) != text:
             self._logged_errors[name] = text
-            self._log.write("error", "cannot-start", {"error": f"what serves {name}: {text}"})
+            self._log.write("error", "cannot-start", {"error": f"the listener for {name}: {text}"})

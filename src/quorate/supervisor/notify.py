@@ -34,7 +34,7 @@ class Notifier:
         """
         members = [name for index, name in enumerate(self.nodes) if view >> index & 1]
         if not members:
-            return self.report_waiting("Looks for the other nodes")
+            return self.report_waiting("Looking for the other nodes")
         ready = [] if self._is_ready else ["READY=1"]
         self._is_ready = True
         self._send(f"In the cluster: {' '.join(members)} ({len(members)} of {len(self.nodes)} nodes)", *ready)

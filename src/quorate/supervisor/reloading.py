@@ -33,7 +33,7 @@ class ReloadRequest(msgspec.Struct, frozen=True):
 
 
 class SupervisorStatus(msgspec.Struct, frozen=True):
-    """The supervisor's status. The fields from `request` on describe the last reload."""
+    """The supervisor's status. The fields from `request_id` on describe the last reload."""
 
     process: int  # The supervisor's PID.
     version: str = __version__

@@ -1,7 +1,7 @@
 """The command `quorate run`: it checks that the node can run here, and then supervises its processes (`supervisor`).
 
-Exit codes: 0 if the node left the cluster, 70 if the manager failed repeatedly, 75 if the node had to go down, 78 for a
-configuration error.
+Exit codes: 0 if the node left the cluster, 70 if the manager (the main cluster process) failed repeatedly, 75 if the
+node had to go down, 78 for a configuration error.
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ def _lock_run_dir(paths: places.Places) -> int:
         holder = os.pread(descriptor, 32, 0).decode(errors="replace").strip() or "unknown"
         os.close(descriptor)
         raise _AlreadyRunningError(
-            f"{paths.run}: quorate runs here already (process {holder}); stop it first, or choose another run_dir"
+            f"{paths.run}: quorate is already running here (process {holder}); stop it first, or choose another run_dir"
         ) from None
     os.ftruncate(descriptor, 0)
     run_reserve.with_room(paths.run / "supervisor.lock", lambda: os.pwrite(descriptor, f"{os.getpid()}\n".encode(), 0))
@@ -153,8 +153,8 @@ def build_supervisor(
 ) -> Supervisor:
     """Build the supervisor of a node.
 
-    `lock` is the file descriptor that holds the lock on the run directory. `inherited` is the state from the previous
-    supervisor after a reload.
+    `lock_fd` is the file descriptor that holds the lock on the run directory. `inherited` is the state from the
+    previous supervisor after a reload.
     """
     switch = engine_switch.EngineSwitch(node_settings, config, log)
     notifier = Notifier.from_environment(node_names(node_settings))

@@ -26,13 +26,11 @@ from .children import Child, send
 from .handover import BLOCKED_SIGNALS, Handover, child_record, hand_over
 from .listeners import Listeners
 
-# After a reload, the processes of the previous supervisor are replaced one at a time.
-# The engine comes first, then the manager with its scheduler; after each, the node must be back in its view
-# (membership). Then come the
-# disk processes and the watchdog feeder, and last the processes that only serve requests.
-# A new program must be ready before the old one is stopped. If it does not get ready, that is reported and the old one
-# keeps running, fully
-# functional.
+# After a reload, the processes of the previous supervisor are replaced one at a time. The engine (messaging) comes
+# first, then the manager (the main cluster process) with its scheduler; after each, the node must be back in its view
+# (membership). Then come the disk processes and the watchdog feeder, and last the processes that only serve requests. A
+# new program must be ready before the old one is stopped. If it does not get ready, that is reported and the old one
+# keeps running, fully functional.
 
 
 POLL_NS = 20 * MILLISECOND  # The interval between two steps.
@@ -54,12 +52,10 @@ def _replacement_rank(name: str) -> int:
 
 
 class Replacement:
-    """Replaces the processes of the previous supervisor. Call `advance(now)` every `POLL_NS` until `is_over`.
+    """Replaces the processes of the previous supervisor. Call `advance(now)` every `POLL_NS` until `is_finished`.
 
-    `step` names the process that is being replaced, and `problems` lists what failed.
-
-    While `is_between_engines` is true, the old engine has been stopped and the new one is waiting for its `GO` signal.
-    That step must be completed.
+    `step` names the process that is being replaced, and `problems` lists what failed. While `is_between_engines` is
+    true, the old engine has been stopped and the new one is waiting for its `GO` signal. That step must be completed.
     """
 
     def __init__(self, children: dict[str, Child], start: Callable[[Child], None], liveness: StampReader) -> None:
@@ -89,7 +85,7 @@ class Replacement:
                 yield from self._replace_engine()
             elif name in ("manager", "watchdog") and self._lacks_renewals():
                 self.problems.append(
-                    f"the former {name} process goes on, because the new one needs the new engine's renewals"
+                    f"the old {name} process keeps running, because the new one needs the new engine's renewals"
                 )
             elif name == "manager":
                 yield from self._replace_manager()
@@ -160,7 +156,7 @@ class Replacement:
             return
         if not successor.process or not is_ready(successor.process):
             self._discard(successor)
-            self.problems.append(f"the new {name} process does not start, and the former one goes on")
+            self.problems.append(f"the new {name} process does not start, so the old one keeps running")
             return
         self.is_between_engines = name == "engine"
         old.is_over = True
@@ -169,7 +165,7 @@ class Replacement:
         if old.process and stop_signal is HAND_OVER:
             old.is_over = False
             self._discard(successor)
-            self.problems.append(f"the former {name} process has not made way, and goes on")
+            self.problems.append(f"the old {name} process has not handed over, and keeps running")
             return
         while old.process:
             send(old.process, signal.SIGKILL)
@@ -194,7 +190,7 @@ _TRIAL_NS = 180 * SECOND
 class Succession:
     """Runs a reload in the supervisor: it hands over to the next supervisor, or takes over from the previous one.
 
-    For `lock` and `notify`, see `Handover`. `inherited` is the state from the previous supervisor.
+    For `lock_fd` and `notify_socket`, see `Handover`. `inherited` is the state from the previous supervisor.
     """
 
     def __init__(
@@ -253,7 +249,7 @@ class Succession:
         elif self._request is not None:
             self._check_trial(self._request, self._children[_TRIAL], now, blocker, are_signals_handled)
         elif (reload_request := self._reloads.poll_request()) is not None:
-            self._report_status(reload_request.request, step="tries the installed version", is_over=False)
+            self._report_status(reload_request.request, step="testing the installed version", is_over=False)
             if blocker:
                 self._refuse(reload_request, blocker)
                 return
@@ -323,7 +319,7 @@ class Succession:
         try:
             if not are_signals_handled():
                 return ""
-            self._report_status(reload_request.request, step="the installed version takes over", is_over=False)
+            self._report_status(reload_request.request, step="handing over to the installed version", is_over=False)
             children = tuple(
                 child_record(child) for child in self._children.values() if child.process and not child.is_over
             )
@@ -353,7 +349,7 @@ class Succession:
         request, problems = self._reloads.status.request, tuple(replacement.problems)
         if not replacement.is_over:
             self._report_status(
-                request, step=f"replaces the {replacement.step} process", problems=problems, is_over=False
+                request, step=f"replacing the {replacement.step} process", problems=problems, is_over=False
             )
             return
         self._replacement = None

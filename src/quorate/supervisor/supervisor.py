@@ -58,7 +58,7 @@ EXIT_INTERNAL = 70
 EXIT_NODE = 75
 EXIT_CONFIGURATION = 78
 
-_EXIT_REASONS = {EXIT_INTERNAL: "the manager failed again and again", EXIT_NODE: "the node had to go down"}
+_EXIT_REASONS = {EXIT_INTERNAL: "the manager failed repeatedly", EXIT_NODE: "the node had to go down"}
 # The delays before successive restarts of a child.
 _PAUSES_NS = tuple(ms * MILLISECOND for ms in (0, 100, 250, 500, 1000, 2000, 5000))
 _STEADY_NS = 30 * SECOND  # The restart delay is reset for a child that has run this long.
@@ -111,6 +111,7 @@ class Supervisor:
         self._run_dir = places.places(node_settings).run
         self._liveness = StampReader(places.places(node_settings).stamp)
         self._stall_ns = node_settings.manager_stall_ms * MILLISECOND
+        # The end of the supervisor's last own pause. Earlier silence of the manager does not count.
         self._awake_since = clock.now()
         self._checked_at = clock.now()
         self._signals: list[int] = []
@@ -145,7 +146,7 @@ class Supervisor:
         while self._exit is None:
             self._run_once()
         self._notifier.report_stopping(
-            "Ends" if self._exit == EXIT_LEFT else f"Ends with exit code {self._exit}: see the log"
+            "Exiting" if self._exit == EXIT_LEFT else f"Exiting with code {self._exit}: see the log"
         )
         self._stop_children()
         self._record_exit(self._exit)
@@ -223,9 +224,9 @@ class Supervisor:
         if self._stop_count:
             return "this node is leaving the cluster"
         if self._engine_exit_deadline is not None or (self._switch is not None and self._switch.next_engine):
-            return "the engine is being changed; try again when that is over"
+            return "the engine is being changed; try again when that has finished"
         if not self._children["manager"].process:
-            return "the manager has ended and is started again; try again in a moment, and see the log"
+            return "the manager has exited and is being restarted; try again in a moment, and see the log"
         return ""
 
     def _on_signal(self, number: int) -> None:
@@ -251,7 +252,7 @@ class Supervisor:
         else:
             self._exit = EXIT_LEFT
         self._log.write("notice", "stopping", {"process": "The node", "cause": received.format()})
-        self._notifier.report_stopping("Leaves the cluster: its services go to other nodes")
+        self._notifier.report_stopping("Leaving the cluster: services are moving to other nodes")
 
     def _reap(self, now: int) -> None:
         while True:
@@ -318,9 +319,9 @@ class Supervisor:
         manager = self._children["manager"]
         if not manager.process:
             if not self._stop_count:
-                self._notifier.report_waiting("The manager is started again; services run on")
+                self._notifier.report_waiting("Restarting the manager; services keep running")
             return
-        record = self._liveness.read_all()
+        record = self._liveness.read_all()  # (PID, liveness timestamp, view as one bit per node)
         if record is not None and record[0] == manager.process:
             if not self._stop_count:
                 self._notifier.report_members(record[2])

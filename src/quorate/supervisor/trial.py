@@ -40,7 +40,7 @@ def examine(config: Path, format: int) -> settings.Settings:
         raise TrialError(f"quorate needs Python 3.11 or later, and {sys.executable} is {sys.version.split()[0]}")
     if format != reloading.FORMAT:
         raise TrialError(
-            f"The running quorate cannot be replaced by version {__version__} while it runs: what they hand over differs (format {format}, "
+            f"The running quorate cannot be replaced by version {__version__} while it runs: their handover formats differ (format {format}, "
             f"here {reloading.FORMAT}). Use maintenance (docs/upgrade.md)"
         )
     try:
@@ -101,12 +101,14 @@ def _read_state(directory: Path) -> None:
 
 def main(arguments: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(
-        prog="quorate-trial", description="Whether the installed quorate can take over a running node."
+        prog="quorate-trial", description="Check whether the installed quorate can take over a running node."
     )
     parser.add_argument("--config", required=True)
     parser.add_argument("--format", type=int, required=True)
     options = parser.parse_args(arguments)
-    builds.pin()  # makes the copy while the running supervisor still guards the node; the next one logs a failure
+    # Copies the installed files while the running supervisor still guards the node. If that fails, the next supervisor
+    # logs it.
+    builds.pin()
     try:
         examine(Path(options.config), options.format)
     except TrialError as error:

@@ -218,7 +218,7 @@ class Connection:
         except (msgspec.DecodeError, msgspec.ValidationError) as error:
             self.close()
             raise CommandFailed(
-                Exit.PROTOCOL, f"The manager's answer makes no sense ({error}): are both from the same version?"
+                Exit.PROTOCOL, f"The manager's answer cannot be decoded ({error}): are both from the same version?"
             ) from None
         except (OSError, EOFError) as error:
             self.close()

@@ -81,7 +81,7 @@ def _interface_match(packet: Packet, name: str, wildcard: str) -> Match:
 
 
 def _is_dropped(chains: Mapping[str, Sequence[FirewallRule]], first: str, policy: str) -> bool:
-    """Return whether the rules certainly drop the packet. `policy` is the default policy of the chain `first`."""
+    """Return whether the rules certainly drop the packet. `policy` is the default policy of `first_chain`."""
     verdicts = _possible_verdicts(chains, first, 0, {})
     return "accept" not in verdicts and ("return" not in verdicts or policy.lower() == "drop")
 

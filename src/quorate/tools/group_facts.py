@@ -1,9 +1,9 @@
 """The data behind quorate's versions of corosync-quorumtool, corosync-cfgtool and corosync-cmapctl.
 
-Decided here: who answers a call of corosync-quorumtool, corosync-cfgtool or corosync-cmapctl. Where a configuration of
-this stack says `engine = "heartbeat"`, the facts come from it and from the node's manager; everywhere else (no such
-configuration, or `engine = "corosync"`) the real command does, so that ours never hide it. The facts as cmap's keys are here
-too; the output's shapes are in `pacemaker_commands/corosync_*`, after those of corosync 3.1.7.
+If the node's settings say `engine = "heartbeat"` (quorate's embedded membership engine), the data comes from those
+settings and from the manager, the node's cluster daemon. Otherwise (no settings, or `engine = "corosync"`) Corosync's
+real command is run, so that quorate's version never hides it. This module also presents the data as cmap keys. The
+output formats follow corosync 3.1.7 and are in `pacemaker_commands/corosync_*`.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from .invocation import Invocation
 REAL_COMMAND_DIRECTORIES = ("/usr/sbin", "/sbin", "/usr/bin", "/bin")  # where Corosync's own programs are searched
 REAL_SECONDS = 60  # the timeout for Corosync's real command
 PROVIDER = "quorate"
-MTU = {"serial": 256}
+MTU = {"serial": 256}  # link type -> MTU in bytes, where it differs from the default
 MTU_DEFAULT = 1400  # the size up to which the engine fills a datagram
 _ELF = b"\x7fELF"
 
@@ -83,7 +83,7 @@ def embedded_engine_settings(environ: Mapping[str, str]) -> Settings | None:
     except OSError as error:
         raise CommandFailed(1, f"cannot read {path}: {error.strerror}") from None
     except SettingsError:
-        raise CommandFailed(1, f"{path} has mistakes; `quorate check` tells them") from None
+        raise CommandFailed(1, f"{path} has errors; `quorate check` lists them") from None
     return settings if settings.engine == "heartbeat" else None
 
 
@@ -100,13 +100,12 @@ def query_facts(environ: Mapping[str, str], settings: Settings) -> GroupFacts | 
 def run_real_command(call: Invocation, watches: bool = False) -> int:
     """Run Corosync's real command, pass on its output, and return its exit code.
 
-    If the command `watches` (runs until it is interrupted) and this is the caller's own process, the command replaces
-    this process.
+    If the command `runs_until_interrupted` and this is the caller's own process, the command replaces this process.
     """
     real = real_command(os.path.basename(call.name))
     if real is None:
         call.error(
-            f"{call.name}: this node has no embedded engine to tell of, and the real command is not installed: "
+            f"{call.name}: this node does not use the embedded engine, and the real command is not installed: "
             "apt-get install corosync"
         )
         return 1
@@ -118,7 +117,7 @@ def run_real_command(call: Invocation, watches: bool = False) -> int:
             [real, *call.args], capture_output=True, text=True, errors="replace", env=environ, timeout=REAL_SECONDS
         )
     except subprocess.TimeoutExpired:
-        call.error(f"{call.name}: {real} did not end within {REAL_SECONDS} s")
+        call.error(f"{call.name}: {real} did not finish within {REAL_SECONDS} s")
         return 1
     call.out.write(result.stdout)
     call.err.write(result.stderr)

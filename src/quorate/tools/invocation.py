@@ -36,6 +36,7 @@ STDIN = "-"  # the file name that means standard input
 
 
 class Sink(Protocol):
+    """An output stream for text."""
     def write(self, text: str, /) -> object: ...
 
 
@@ -54,7 +55,7 @@ class Invocation(msgspec.Struct, kw_only=True):
     """One call of a command: its arguments, environment and streams.
 
     Write directly to `out` only documents and values for programs, which must stay unchanged. Text for users goes
-    through `print`, `line` and `error`, which escape it.
+    through `print`, `print_line` and `print_error`, which escape it.
     """
 
     name: str
@@ -157,7 +158,7 @@ class Invocation(msgspec.Struct, kw_only=True):
 
 Execute = Callable[
     [Invocation], int
-]  # runs a command by its name, and gives the exit code: `pacemaker_commands.execute`
+]  # runs a command by its name and returns the exit code; implemented by `pacemaker_commands.execute`
 
 
 def read_bounded(file: BinaryIO, name: str) -> bytes:
@@ -205,7 +206,7 @@ def decompress_bzip2(data: bytes, name: str) -> bytes:
     except OSError:
         text = b""
     if not decompressor.eof and len(text) <= INPUT_BYTES_MAX:
-        raise OSError(f"{name} is compressed and damaged, or cut short; take another copy of it")
+        raise OSError(f"{name} is a damaged or truncated compressed file; get another copy of it")
     return text
 
 

@@ -23,7 +23,7 @@ HIDDEN = MASKED
 PATTERN_CHARACTERS_MAX = 200
 NAMES_MAX = 500  # the most names that are counted separately
 NAME_CHARACTERS_MAX = 64
-OTHERS = "others"
+OTHERS = "others"  # the name under which masked values are counted once NAMES_MAX is reached
 
 # name=value, name: value, name => value, with or without quotes; and --name value
 _HEAD = lazy_pattern(
@@ -68,7 +68,7 @@ class Masks:
             try:
                 re.compile(name)
             except re.error as error:
-                raise MaskError(f"{name!r} is no regular expression: {error}") from None
+                raise MaskError(f"{name!r} is not a regular expression: {error}") from None
             patterns.append(f"(?:{name})")
         self._extra_names = re.compile("|".join(patterns), re.IGNORECASE) if patterns else None
         self._is_secret_cache: dict[str, bool] = {}

@@ -1,7 +1,7 @@
 """Helpers through which commands inspect the local node.
 
-They read and write quorate.toml and the cluster key, check whether an address is local and whether the stack is
-running, and wait for nodes to leave the cluster.
+They read and write quorate.toml and the cluster key, check whether an address is local, check whether the manager (the
+node's cluster daemon) is running, and wait for nodes to leave the cluster.
 """
 
 from __future__ import annotations
@@ -131,9 +131,9 @@ _POLL_SECONDS = 0.1
 def wait_for_nodes_to_leave(
     leaving: Collection[str], present: Callable[[], Collection[str]], seconds: float = LEAVE_TIMEOUT_S
 ) -> list[str]:
-    """Wait until `present()` returns none of the nodes in `leaving`.
+    """Wait until `query_members()` returns none of `leaving_nodes`.
 
-    Return an empty list on success, or the nodes that are still present after `seconds`.
+    Return an empty list on success, or the nodes that are still members after the timeout.
     """
     deadline = time.clock_gettime(time.CLOCK_BOOTTIME) + seconds
     while staying := sorted({*leaving} & {*present()}):

@@ -23,8 +23,8 @@ class CommandOption(msgspec.Struct, frozen=True, kw_only=True):
 
     # without dashes; the first long name (or else the first name) is the `key` of the parsed value
     names: tuple[str, ...]
-    text: str  # help text
-    value: str = ""  # metavariable; empty for a flag
+    text: str
+    value: str = ""  # the placeholder for the value in the help; empty for a flag
     optional: bool = False  # the value may be omitted
     group: str = "Options"
     hidden: bool = False  # left out of the help; used for legacy aliases
@@ -48,7 +48,7 @@ class ParsedArgs(msgspec.Struct):
 
     # (key, value) in command-line order; "" for a flag or an omitted value
     items: list[tuple[str, str]] = msgspec.field(default_factory=list)
-    words: list[str] = msgspec.field(default_factory=list)  # positional arguments
+    words: list[str] = msgspec.field(default_factory=list)
 
     def __contains__(self, key: str) -> bool:
         return any(k == key for k, _ in self.items)

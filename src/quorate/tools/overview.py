@@ -1,11 +1,9 @@
 """The commands `quorate status` and `quorate links`, which show the state of the stack itself (crm_mon shows the
 resources).
 
-One reply from the manager holds the membership, the quorum, the heartbeat links and the partition's "rights": its
-permissions to keep resources running, fence, write and take over resources.
-
-The exit code is 0 if this node has quorum and every link is up, 1 if not, and 102 if the cluster is not running on this
-node.
+One reply from the manager (the node's cluster daemon) holds the membership, the quorum, the heartbeat links and the
+partition's "rights": its permissions to keep resources running, fence, write and take over resources. The exit code is
+0 if this node has quorum and every link is up, 1 if not, and 102 if the cluster is not running on this node.
 """
 
 from __future__ import annotations
@@ -88,7 +86,7 @@ def format_status(reply: protocol.StatusReply) -> str:
         more = f" and {len(reply.polled) - POLLED_MAX} more" if len(reply.polled) > POLLED_MAX else ""
         lines += [
             "",
-            f"Polled:   {', '.join(reply.polled[:POLLED_MAX])}{more}; on this node, only the next monitor notices their end",
+            f"Polled:   {', '.join(reply.polled[:POLLED_MAX])}{more}; on this node, only the next monitor notices when they exit",
         ]
     return "\n".join(map(one_line, lines)) + "\n"
 

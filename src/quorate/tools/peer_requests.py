@@ -1,7 +1,7 @@
 """Client for the local peer RPC service (`courier`), through which commands send requests to other nodes.
 
 Each call sends one request and waits for one reply, with a timeout. The module also uses these calls to change secrets
-on all nodes.
+(parameter values that are stored on the nodes instead of in the CIB) on all nodes.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ _RETRY_EXIT_CODES = (Exit.TIMEOUT, Exit.PROTOCOL)
 _MARGIN_SECONDS = 10.0
 _UNCHANGED = peer_requests.encode(0)  # the answer of a node that did not store a secret
 
-Ask = Callable[..., peer_requests.PeerAnswers]
+Ask = Callable[..., peer_requests.PeerAnswers]  # a replacement for `ask_peers`
 
 
 def _boottime_s() -> float:
@@ -38,7 +38,7 @@ def _boottime_s() -> float:
 
 
 def keep_secret(environ: Mapping[str, str], secret: Secret, ask: Ask | None = None) -> peer_requests.PeerAnswers:
-    """Change one secret on all nodes that are up, as `keep_secrets` does."""
+    """Change one secret on all nodes that are up, as `store_secrets` does."""
     return keep_secrets(environ, [secret], ask)[0]
 
 
@@ -136,11 +136,11 @@ def ask_peers(
             connection.sendall(frames.frame(body), socket.MSG_NOSIGNAL)  # SIGPIPE would kill the command
             outcome = peer_requests.decode_outcome(frames.receive(connection, peer_requests.FRAME_BYTES_MAX))
         except PermissionError:
-            raise CommandFailed(Exit.INSUFFICIENT_PRIV, f"No permission to ask {path}: be root") from None
+            raise CommandFailed(Exit.INSUFFICIENT_PRIV, f"No permission to connect to {path}: run as root") from None
         except TimeoutError:
-            raise CommandFailed(Exit.TIMEOUT, f"The courier of this node did not answer within {seconds:g} s") from None
+            raise CommandFailed(Exit.TIMEOUT, f"The peer RPC service of this node did not answer within {seconds:g} s") from None
         except (EOFError, frames.FrameTooLong, msgspec.MsgspecError) as error:
-            raise CommandFailed(Exit.PROTOCOL, f"The courier's answer makes no sense: {error}") from None
+            raise CommandFailed(Exit.PROTOCOL, f"The peer RPC service sent an invalid answer: {error}") from None
         except OSError as error:
             raise CommandFailed(
                 Exit.DISCONNECT, f"The cluster is not running on this node ({path}: {error.strerror or error})"

@@ -1,4 +1,4 @@
-"""The modules that the tool server imports before the first call.
+"""The modules that the tool server (the resident process that runs commands for clients) imports before the first call.
 
 They are the commands that agents and monitoring call frequently, and those that run long computations.
 """

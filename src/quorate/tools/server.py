@@ -88,7 +88,7 @@ class ClientCall(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def parse_call(body: bytes) -> ClientCall:
-    """Parse the body of a call. Raises CallerGone when it is not a call."""
+    """Parse the body of a call. Raises CallerDisconnected when it is not a call."""
     fields = [field.decode(errors="surrogateescape") for field in body.split(b"\0")]
     try:
         count = int(fields[0])
@@ -125,8 +125,8 @@ class Channel:
     def receive(self, limit: int, *, waits: bool = True) -> tuple[bytes, bytes]:
         """Read one frame and return its kind and data.
 
-        With `waits`, allow `CLIENT_SECONDS` for the first byte before the frame's own time limit starts, because a
-        person may be typing.
+        With `allow_idle`, allow `CLIENT_TIMEOUT_SECONDS` for the first byte before the frame's own time limit starts,
+        because a person may be typing.
         """
         kind = self._read_exactly(1, _boottime() + CLIENT_SECONDS) if waits else b""
         deadline = _boottime() + FRAME_SECONDS
@@ -232,11 +232,10 @@ class Server:
     """The tool server.
 
     The constructor takes these callbacks:
-
     - `run` executes one command (`cli.execute`).
-    - `local` returns whether only the client itself can run a call.
-    - `allowed` returns whether a UID is served.
-    - `long` returns whether a call is long-running and belongs in the worker pool.
+    - `needs_client` returns whether only the client itself can run a call.
+    - `is_allowed` returns whether a UID is served.
+    - `needs_worker` returns whether a call is long-running and belongs in the worker pool.
     """
 
     def __init__(
@@ -367,7 +366,7 @@ class Server:
 def run(environ: Mapping[str, str], directory: str = "", has_forked: Callable[[], None] = lambda: None) -> int:
     """Run the server in a newly forked or started process, and return its exit code.
 
-    `directory` overrides the configured socket directory. `has_forked` is called after the worker pool has forked, when
+    `directory` overrides the configured socket directory. `on_forked` is called after the worker pool has forked, when
     it is safe to start threads.
     """
     os.umask(UMASK)

@@ -48,7 +48,7 @@ def ask_confirmation(question: str = "Change it", declined_message: str = "Nothi
     If the answer is no, `declined_message` is printed.
     """
     if not sys.stdin.isatty():
-        click.echo(f"{declined_message}; --yes does it", err=True)
+        click.echo(f"{declined_message}; use --yes to confirm", err=True)
         return False
     if click.confirm(question, default=False):
         return True

@@ -1,7 +1,7 @@
 """Formatting of text for a terminal: colouring and line wrapping.
 
 Text is built without colours and coloured last, so scripts get the plain text. A colour never adds information that the
-words lack. `Invocation.wants_colours` decides whether colours are used.
+words lack. `Invocation.uses_colour` decides whether colours are used.
 """
 
 from __future__ import annotations

@@ -37,7 +37,7 @@ def parse_time(text: str, now: float) -> int:
             timestamp = timestamp if timestamp is not None else _parse_local_time(normalized, time_format)
     if timestamp is None:
         examples = "2026-11-21 13:05:00, 13:05, 2026-11-21, yesterday 18:00, or a span before now as 2h"
-        raise ValueError(f"{text!r} is no time: write {examples}")
+        raise ValueError(f"{text!r} is not a valid time: write {examples}")
     return timestamp
 
 

@@ -1,4 +1,5 @@
-"""Runs CPU-heavy calls of the tool server in separate processes instead of in its threads.
+"""Runs CPU-heavy calls of the tool server (the resident process that runs commands for clients) in separate processes
+instead of in its threads.
 
 `WorkerPool.start` forks a fork server while the tool server has no threads yet, so that process has everything
 imported. For each call, it receives the request and the caller's connection, and forks a worker that replies on that

@@ -1,5 +1,8 @@
-"""`quorate drill --check`: collects each node's facts about the services and compares them. Nothing is started or
-stopped.
+"""Implements `quorate drill --check`, which tests whether each node could start the services, without starting or
+stopping anything.
+
+Each node reports what the services need and what it has, and the reports are compared. A service is a top-level
+resource, and its *parts* are its primitives. A `Lack` is a problem that could keep a node from starting a service.
 """
 
 from __future__ import annotations
@@ -26,7 +29,7 @@ from .services import DrilledService, find_services
 INSPECT_TIMEOUT_S = 300.0
 FOLLOW_UP_TIMEOUT_S = 60.0
 KEPT_MAX = 50  # problems that are stored per service
-ON_OTHER_NODE = "drill.on-other-node"
+ON_OTHER_NODE = "drill.on-other-node"  # the message code for something that is on another node's disk
 
 
 def _now() -> float:
@@ -40,7 +43,7 @@ class CheckResult(msgspec.Struct, frozen=True, kw_only=True):
     nodes: tuple[str, ...]
     lacks: tuple[Lack, ...]  # what each node lacks to start the services
     unseen: tuple[str, ...]  # what could not be inspected, with the node
-    at: int
+    at: int  # when the check started, in seconds since the epoch
     took_s: float
     notes: tuple[str, ...] = ()  # what can never be compared, because it is on a disk that another node has
     ports: tuple[int, ...] = ()  # the TCP ports on which the services listen
@@ -92,6 +95,7 @@ def check(
 
 
 def _ports(answers: Mapping[str, Readiness]) -> Iterator[int]:
+    """Yield the TCP ports on which the active services listen, except those on loopback addresses."""
     for answer in answers.values():
         for report in answer.services.values():
             for fact in report.facts if report.is_active else ():
@@ -112,7 +116,7 @@ def _ask_nodes(
     environ: Mapping[str, str], requests: Mapping[str, CouldStart], seconds: float, unseen: list[str]
 ) -> dict[str, Readiness]:
     """Send each node its request and return the replies. Identical requests are sent only once. Failures are appended
-    to `unseen`.
+    to `unchecked`.
     """
     replies: dict[str, Readiness] = {}
     groups: list[tuple[CouldStart, list[str]]] = []
@@ -131,7 +135,7 @@ def _ask_nodes(
             try:
                 replies[node] = decode_readiness(answer.data)
             except msgspec.MsgspecError:
-                unseen.append(f"{node}: its answer is of another release")
+                unseen.append(f"{node}: its reply comes from a different release")
     return replies
 
 

@@ -31,7 +31,7 @@ from quorate.model.words import in_words
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.setup.check import faulty_arbiters
 
-MANUAL_CONSTRAINT_PREFIX = "cli-"
+MANUAL_CONSTRAINT_PREFIX = "cli-"  # the id prefix of the constraints that a manual move or ban creates
 
 
 class DrilledService(msgspec.Struct, frozen=True, kw_only=True):
@@ -142,6 +142,8 @@ def _allowed_nodes(ws: WorkingSet, top: Resource) -> Iterator[str]:
 
 
 def _is_banned(part: Resource, node: int) -> bool:
+    """Return whether a location constraint, other than a manual ban, bans the primitive from the node with this index.
+    """
     bans = (
         reason
         for reason in part.reasons
@@ -160,7 +162,7 @@ _DAY = 86_400
 def objections(service: DrilledService, status: StatusReply, cib: Cib, now: int) -> Iterator[str]:
     """Yield the reasons not to start a drill, each with its remedy."""
     if not status.quorate:
-        yield "this side of the cluster has no quorum, so it could not bring the service back; `crm status` says who is missing"
+        yield "this partition has no quorum, so it could not bring the service back; `crm status` says who is missing"
     options = options_at(cib, now)
     if options.maintenance_mode:
         yield "the cluster is in maintenance mode and moves nothing: crm configure property maintenance-mode=false"
@@ -170,7 +172,7 @@ def objections(service: DrilledService, status: StatusReply, cib: Cib, now: int)
     if any(fence.state == "pending" for fence in status.fences):
         yield "a node is being fenced; wait until that is over"
     if service.is_clone and not service.is_promotable:
-        yield f"{service.id} runs on several nodes at once, so there is nothing to take over"
+        yield f"{service.id} runs on several nodes at once, so there is nothing to fail over"
     elif len(service.active) != 1:
         yield f"{service.id} does not run on exactly one node; `quorate explain {service.id}` says why"
     elif not set(service.nodes) - set(service.active):
@@ -245,6 +247,7 @@ def move_objections(
     elif not possible_targets(service, home, cib, now):
         yield f"no other node can run {service.id} at present; `quorate explain {service.id}` says why"
     elif settings is not None:
+        # what the cluster would lose without `home`
         cost = cost_of_leaving(cib, status, settings, (home,), now)
         if cost.arbiters:
             cost = cost_of_leaving(cib, status, settings, (home,), now, silent=faulty_arbiters(settings))

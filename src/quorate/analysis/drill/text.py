@@ -1,4 +1,8 @@
-"""The output of `quorate drill`: the result of a readiness check, and the report of a drill (a test failover)."""
+"""Formats the output of `quorate drill`: the result of a readiness check, and the report of a drill (a test failover).
+
+A readiness check compares the nodes without starting anything. Each `Lack` in its result is a problem that could keep a
+node from starting a service.
+"""
 
 from __future__ import annotations
 
@@ -34,6 +38,7 @@ def format_check(result: CheckResult) -> Iterator[str]:
 
 
 def verdict(result: CheckResult) -> str:
+    """Return the one-line conclusion of a readiness check."""
     names = [service.id for service in result.services]
     plural = "s" if len(names) != 1 else ""
     if not names:
@@ -50,7 +55,7 @@ def verdict(result: CheckResult) -> str:
         return f"UNKNOWN: only {' and '.join(result.nodes) or 'no node'} answered, so nothing was compared"
     node_names = " and ".join(result.nodes)
     if result.lacks:
-        return f"PERHAPS: {node_names} differ, so a takeover may fail. Nothing was started or stopped"
+        return f"PERHAPS: {node_names} differ, so a failover may fail. Nothing was started or stopped"
     return f"READY: nothing was found that would keep {node_names} from starting {len(names)} service{plural} ({result.took_s:.0f} s)"
 
 
@@ -103,6 +108,7 @@ def format_row(step: DrillStep) -> tuple[str, ...]:
 
 
 def facts(drill: Drill, cluster: str, result: CheckResult) -> Iterator[tuple[str, str]]:
+    """Yield the label and value of each field at the top of the report."""
     yield "Cluster", cluster
     yield "Service", drill.service
     yield "Begun", format_time(drill.at)

@@ -52,7 +52,7 @@ class ProbingClient:
         self._addresses = [] if program else list(addresses)
         self._targets: list[tuple[str, int]] = []
         self._ports = ports
-        self._needs_port = True
+        self._needs_port = True  # if False, a refused connection counts as an answer
         self._lock = threading.Lock()
         self._end = threading.Event()
         self._answered_at = 0.0  # when the last answer arrived
@@ -91,7 +91,7 @@ class ProbingClient:
             self._longest = 0.0
 
     def longest_ms(self) -> int:
-        """Return the longest outage since `reset_longest`, including one that is still going on."""
+        """Return the longest outage since `reset_longest_outage`, including one that is still going on."""
         with self._lock:
             longest = max(self._longest, self._silence(_now()))
         return 0 if longest <= 2 * INTERVAL_SECONDS else int(longest * 1000)
@@ -221,7 +221,7 @@ class Trial:
             return f"Whether {name} still goes back to {home} is not known; `crm status` shows where it runs"
         if has_constraint:
             return f"The cluster brings {name} to {home} by itself as soon as that can run it, within a day"
-        return f"The way back was deleted, so {name} stays where the cluster wants it; `crm resource move {name} {home}` moves it"
+        return f"The constraint for the return was deleted, so {name} stays where the cluster wants it; `crm resource move {name} {home}` moves it"
 
     def _run_move(self, move: Callable[[], DrillStep], steps: list[DrillStep]) -> str:
         """Make one move and append it to `steps`, unless the service never left home. Return "done", or the reason for
@@ -258,7 +258,9 @@ class Trial:
                 self._backend.set_attribute(self._mark, None, node=self._plan.home)
 
     def _constraint(self, target: str | None, turn: int) -> bytes:
-        """Return the XML of the constraint that prefers `target` until the time `turn`, and the home node after that."""
+        """Return the XML of the constraint that prefers `target` until the time `return_at`, and the home node after
+        that.
+        """
         plan = self._plan
         return detour(
             plan.service.id,
@@ -313,6 +315,7 @@ class Trial:
         return step
 
     def _measure_step(self, kind: str, origin: str, target: str, predicted_ms: int, started_at: float) -> DrillStep:
+        """Wait until the client gets an answer or times out, and return the record of the move that just ended."""
         took_ms = int((_now() - started_at) * 1000)
         if self._client is not None:
             arrived_at = _now()  # a probe may still be in flight; its answer ends the outage

@@ -1,7 +1,9 @@
-"""Extracts the facts about incidents from one node's recording of its manager's inputs.
+"""Extracts the facts about incidents from one node's recording, for `quorate explain`.
 
-The facts come from the entries of the replicated log, and from the engine's reports of views (memberships) and links.
-Every member receives all log entries, so the recording of any node that was present covers all nodes.
+A recording holds all inputs of the node's manager daemon, and a `Fact` is one relevant event, such as a lost node or a
+fencing. The facts come from the entries of the replicated log, and from the views (memberships) and link states that
+the engine (the group communication layer) reports. Every member receives all log entries, so the recording of any node
+that was present covers all nodes.
 """
 
 from __future__ import annotations
@@ -37,7 +39,7 @@ from quorate.tools.history.incidents.entries import Fact as Fact
 from quorate.tools.history.incidents.entries import facts_of, primitive_name, summarize_configuration
 
 STATE_BYTES_MAX = 64 * 1024 * 1024  # a recording may come from an untrusted source
-SOON_NS = 5 * SECOND  # if a link fails this shortly before its node is lost, that dates the loss
+SOON_NS = 5 * SECOND  # a link failure at most this long before a node is lost gives the time of the loss
 
 
 class FactReader:
@@ -60,7 +62,7 @@ class FactReader:
         self._mtu = MtuHistory()
         # (node, boot id) that a device has confirmed as fenced -> the id of the fencing
         self._fenced: dict[tuple[str, str], str] = {}
-        # fencings whose node came back without a reboot; used only for membership tests
+        # the ids of fencings whose target came back without a reboot; only used with `in`, so the order does not matter
         self._refuted: set[str] = set()
         self.starts_healthy = True  # everything that should run was running at the start of the first segment
 

@@ -1,4 +1,6 @@
-"""Tracks the network paths with a small MTU in a recording, so that an incident can name them when a node is lost."""
+"""Tracks the network paths with a small MTU while a node's recording (the log of its manager's inputs) is read, so that
+an incident report can name them when a node is lost.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,9 @@
 """Formats an incident for `quorate explain --incident`.
 
 The output says whether the incident is over, and has a timeline with one line per step, the outages, and a one-line
-summary of the chain of events.
+summary of the chain of events. An incident is a chain of related `Fact`s, which are events taken from one node's
+recording of its inputs. A node's *promise* is its guarantee to stop its services or self-fence within a known time
+after it loses contact.
 """
 
 from __future__ import annotations
@@ -44,7 +46,7 @@ _ACTIVATING_OPERATIONS = frozenset({"start", "promote", "migrate_from"})
 
 
 def format_account(incident: Incident, recording_node: str) -> Iterator[str]:
-    """Yield the lines of the account of an incident. Times are by the clock of `recording_node`."""
+    """Yield the lines of the report on an incident. Times are by the clock of `recording_node`."""
     begins = incident.begins
     yield f"Incident of {format_date_time(begins)}, {_format_state(incident)}, as {recording_node} has recorded it"
     yield ""
@@ -64,17 +66,17 @@ def format_account(incident: Incident, recording_node: str) -> Iterator[str]:
         step += "" if fact.node in fence_targets else _format_pending_actions(fact, timeline)
         if step and step != last:  # one command may change several things
             yield _format_line(fact.at, begins, f"{step} ({count} times until now)" if count else step)
-            yield from (f"{'':27}it said: {line}" for line in _agent_output(fact))
+            yield from (f"{'':27}output: {line}" for line in _agent_output(fact))
             last = step
     if incident.interruptions:
         yield ""
-        yield "Not served: " + "; ".join(_format_outages(incident.interruptions))
+        yield "Unavailable: " + "; ".join(_format_outages(incident.interruptions))
         reported = {(primitive_name(fact.resource), fact.at) for fact in timeline if fact.kind is EntryKind.REPORTED}
         vague = [(gap.resource, gap.since) in reported for gap in incident.interruptions if _has_uncertain_start(gap)]
         if any(vague):
             yield "Two times: the longer one counts from the event, the shorter one from the monitor that failed."
         if not all(vague):
-            yield "Two times: the service ended between two runs of its monitor, and nobody knows when."
+            yield "Two times: the service failed at an unknown time between two runs of its monitor."
     yield ""
     yield "In short: " + ", then ".join(_summary_clauses(incident))
 
@@ -110,7 +112,7 @@ def _ongoing_reasons(incident: Incident) -> Iterator[str]:
     if incident.owed:
         yield f"{_format_subject(incident.owed)} lost and not fenced"
     if incident.works and not down:
-        yield "the cluster is still at work"
+        yield "the cluster is still running actions"
     if not (down or incident.owed or incident.works):
         yield "a fence device does not work"
 
@@ -143,6 +145,7 @@ def _without_unused_delay(fact: Fact, incident: Incident) -> Fact:
 
 
 def _attempt(fact: Fact) -> tuple[EntryKind, str, str, str]:
+    """Return the key under which facts count as repeats of the same attempt."""
     return fact.kind, fact.node, fact.resource, fact.operation or fact.why
 
 
@@ -155,7 +158,7 @@ def _format_step(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str:
         case EntryKind.UNHEARD:
             return "" if is_fence_target else f"{fact.node} is not heard on {fact.why}"
         case EntryKind.LOST if fact.is_alive:
-            return f"quorate has ended on {fact.node}, and the machine runs"
+            return f"quorate has exited on {fact.node}, but the machine is still running"
         case EntryKind.LOST:
             return (
                 f"{fact.node} is silent"
@@ -186,7 +189,7 @@ def _format_step(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str:
             waits = delay_text if fact.delay > 0 else ""
             return f"{fact.node} is to be fenced ({fact.operation}) by {fact.by}, because {fact.why}{waits}"
         case EntryKind.FENCED if fact.why == RAN_ON:
-            return f"the device {fact.by} SAID THAT {fact.node} IS OFF, AND {fact.node} RAN ON"
+            return f"the device {fact.by} REPORTED THAT {fact.node} IS OFF, BUT {fact.node} KEPT RUNNING"
         case EntryKind.FENCED if fact.by == WATCHDOG:
             return f"{fact.node} HAS SELF-FENCED: the time in which its watchdog resets it is over"
         case EntryKind.FENCED | EntryKind.LAPSED if fact.is_promise_expired:
@@ -200,7 +203,7 @@ def _format_step(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str:
         case EntryKind.WORD:
             return _format_operator_decision(fact)
         case EntryKind.LAPSED if fact.why == "stonith-disabled":
-            return f"{fact.node} is taken for off without proof, because fencing is disabled"
+            return f"{fact.node} is assumed to be off without proof, because fencing is disabled"
         case EntryKind.LAPSED:
             return f"{fact.node} counts as lost: {fact.why}"
         case EntryKind.LEAVES:
@@ -249,7 +252,7 @@ def _format_pending_actions(fact: Fact, timeline: Sequence[Fact]) -> str:
 
 
 def _format_operator_decision(fact: Fact) -> str:
-    decision = "allowed the takeover of" if fact.why == "now" else "said no to the takeover of"
+    decision = "allowed the failover from" if fact.why == "now" else "refused the failover from"
     return f"{fact.by or 'a person'} {decision} {fact.node}"
 
 
@@ -340,7 +343,7 @@ def _summary_clause(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str
         case EntryKind.LOST if not is_fence_target:
             return f"{fact.node} was lost"
         case EntryKind.FENCED if fact.why == RAN_ON:
-            return f"the device {fact.by} said that {fact.node} was off, but it ran on"
+            return f"the device {fact.by} reported that {fact.node} was off, but it kept running"
         case EntryKind.FENCED if fact.by == WATCHDOG:
             return f"{fact.node} self-fenced"
         case EntryKind.FENCED | EntryKind.LAPSED if fact.is_promise_expired:

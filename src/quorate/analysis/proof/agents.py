@@ -29,7 +29,7 @@ from .configured import ProvedService, ServingMode
 from .times import Times
 
 FAILS, HANGS = "fails", "times out"
-IDLE_NS = 20 * MILLISECOND  # an action that has nothing to do
+IDLE_NS = 20 * MILLISECOND  # the duration of an action that has nothing to do
 # Agents whose demote succeeds even if the database has died. Those of mysql and redis fail.
 DEMOTES_DEAD = (
     "pgsql",

@@ -1,9 +1,13 @@
-"""Candidate remedies for a fault that ends badly in `quorate prove`. The most likely come first, each as lines that an
-administrator would type.
+"""Proposes candidate remedies for a fault that ends badly in `quorate prove`, which simulates faults on a cluster's own
+configuration.
 
-A candidate is only a guess. `remedies` simulates it to find out whether it helps. The simulation does not know what one
-service needs from another, or that a machine has two power supplies. So no candidate may let a service run without its
-data, or fence a node with one device where two are configured.
+A `Verdict` is the outcome of one simulated fault, and a `Proof` is the result of the whole run. The most likely
+candidates come first, each as lines that an administrator would type. A candidate is only a guess: `remedies` simulates
+it to find out whether it helps. An arbiter is a third party, such as a quorum disk, that decides which partition may
+continue.
+
+The simulation does not know what one service needs from another, or that a machine has two power supplies. So no
+candidate may let a service run without its data, or fence a node with one device where two are configured.
 """
 
 from __future__ import annotations
@@ -40,7 +44,7 @@ _TIMEOUTS = ("pcmk_reboot_timeout", "pcmk_off_timeout")
 _SHORTAGE = lazy_pattern(r"(?<![^:, ])([^:, ]++): (\d+) needed, (-?\d+) left")
 _MOVES = ("cli-prefer-", "cli-ban-")
 SHELL, QUORATE = "crm", "quorate"
-# their poison pills need the sbd daemon, which does not run alongside quorate
+# Fence agents whose poison pills need the sbd daemon, which does not run alongside quorate.
 SBD_AGENTS = ("external/sbd", "fence_sbd")
 DISKS, WATCHDOG = "/dev/disk/by-id/", "/dev/watchdog"
 WATCHDOG_LINE = f'in quorate.toml of each node: [watchdog] device = "{WATCHDOG}"'
@@ -69,6 +73,7 @@ def command_of(line: str) -> str:
 
 
 def crm(*commands: str) -> Candidate:
+    """Return a candidate that consists of the given `crm` commands."""
     return Candidate(lines=tuple(f"{SHELL} {command}" for command in commands))
 
 
@@ -122,7 +127,7 @@ def candidates_for(verdict: Verdict, inputs: Inputs, proof: Proof) -> Iterator[C
 def _fence_race_candidates(cib: Cib) -> Iterator[Candidate]:
     """Yield fencing delays for two nodes that fence each other.
 
-    One must be later than the other by more than a device needs. A device's own delay overrides the cluster's, so it is
+    One node must wait longer than a fence device needs to act. A device's own delay overrides the cluster's, so it is
     removed.
     """
     delayed = [
@@ -187,7 +192,7 @@ def _host_list_candidates(devices: tuple[Device, ...], names: tuple[str, ...]) -
         yield crm(*lines)
     else:
         shown_lines = tuple(f"resource param {device.id} set pcmk_host_list NODE" for device in misconfigured)
-        shown_lines = (*(f"{SHELL} {line}" for line in shown_lines), "# NODE: the one whose power the device switches")
+        shown_lines = (*(f"{SHELL} {line}" for line in shown_lines), "# NODE: the node whose power the device controls")
         yield Candidate(lines=shown_lines, played=tuple(lines))
 
 
@@ -270,6 +275,7 @@ def _requirement_candidates(verdict: Verdict, cib: Cib) -> Iterator[Candidate]:
 
 
 def _candidates_for_cause(cause: Because, verdict: Verdict, cib: Cib, settings: Settings) -> Iterator[Candidate]:
+    """Yield the candidates for one of the scheduler's reasons why a service does not run."""
     subject, other = cause.subject or "", cause.resource or ""
     match cause.kind:
         case "location" if (element := cib.find_id(subject)) is not None and not subject.startswith(
@@ -403,6 +409,7 @@ def _link_candidates(settings: Settings) -> Iterator[Candidate]:
 
 
 def _in_another_network(arbiter: Arbiter) -> Arbiter:
+    """Return a copy of the arbiter whose hosts are moved to an unused network."""
     name = "addresses" if arbiter.kind == "reference" else "url"
     text = arbiter.options[name]
     for number, host in enumerate(hosts_of(arbiter), start=1):

@@ -1,9 +1,10 @@
-"""The fault cases of `quorate prove`: each single fault of nodes, networks, fence devices, arbiters and services, and
-common double faults.
+"""Generates the fault cases that `quorate prove` simulates: each single fault of nodes, networks, fence devices,
+arbiters and services, and common double faults.
 
-In a double fault, a node is lost, and so is the device that should fence it or the arbiter that should decide. The
-faults come from `simulation/faults`. Faults of the user's own networks, devices and hosts are methods of
-`ProvedCluster`.
+An arbiter is a third party, such as a quorum disk, that decides which partition may continue. In a double fault, a node
+is lost, and so is the device that should fence it or the arbiter that should decide. The faults come from
+`simulation/faults`. Faults of the user's own networks, devices and hosts are methods of `ProvedCluster`, the simulated
+cluster.
 """
 
 from __future__ import annotations
@@ -41,9 +42,10 @@ from .networks import ELSEWHERE, NetworkSegment
 from .proved_cluster import ProvedCluster
 
 Injector = Callable[[ProvedCluster], None]  # injects a fault into the cluster
+# how many runs, each with its own seed, a fencing race and a one-way cut get
 RACE_SEEDS, ONE_WAY_SEEDS = 8, 4
 MANY_SERVICES = 15  # with more services than this, the death of each is simulated only once
-SLOW_NS = (SECOND, 4 * SECOND)  # for each write
+SLOW_NS = (SECOND, 4 * SECOND)  # the range of the duration of each write to a slow disk
 HOUR_S = 3_600
 PAUSE_NS = 30 * SECOND  # the longest pause between the two faults of a pair
 PAIRS_MAX = 5  # with more nodes than this, one-way and pairwise cuts show nothing new
@@ -315,6 +317,7 @@ def _isolate(name: str) -> Injector:
 
 
 def _cut(pairs: list[tuple[str, str]]) -> Injector:
+    """Return an injector that cuts the traffic in one direction for each pair of nodes."""
     return _injector_for(OneWayCut(ways=tuple(pairs)))
 
 
@@ -385,7 +388,7 @@ def _power_cut_with_arbiter(arbiter: str, name: str) -> Injector:
     return _at_once(inject)
 
 
-_ACTION_FAULTS = (
+_ACTION_FAULTS = (  # Actions that go wrong after a service dies: (message code, operation, fault).
     ("proving.dies-fails", "start", FAILS),
     ("proving.dies-late", "start", HANGS),
     ("proving.dies-fails", "stop", FAILS),
@@ -433,8 +436,8 @@ def _kill_service(node: str, service: str, operation: str = "", fault: str = "",
     """Return an injector that kills a service right after a successful monitor, so that it goes unnoticed for as long
     as possible.
 
-    If `operation` is given, that action then fails or hangs as `fault` says. If `lost` is given, that node loses power
-    first.
+    If `operation` is given, that action then fails or hangs as `fault` says. If `lost_node` is given, that node loses
+    power first.
     """
 
     def begin(cluster: ProvedCluster) -> None:

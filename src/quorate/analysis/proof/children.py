@@ -1,4 +1,4 @@
-"""Runs work in forked child processes.
+"""Runs the simulations of `quorate prove` in parallel, in forked child processes.
 
 Each child starts with a copy of the simulated cluster that has already formed, and its changes do not affect the
 parent.
@@ -30,7 +30,8 @@ class _Child(msgspec.Struct):
 
 
 def run_forked(works: Iterable[Work], jobs: int) -> Iterator[tuple[int, bytes]]:
-    """Run each work item in a child process, `jobs` at a time. Yield (index in `works`, result) as each finishes.
+    """Run each work item in a child process, `jobs` at a time. Yield (index in `work_items`, result) as each finishes.
+
     Raises WorkFailed.
     """
     waiting = enumerate(works)
@@ -91,5 +92,5 @@ def _collect_finished(selector: selectors.BaseSelector, running: dict[int, _Chil
         del running[descriptor]
         _, status = os.waitpid(child.pid, 0)
         if status:
-            raise WorkFailed(f"a copy of this process ended with {os.waitstatus_to_exitcode(status)}")
+            raise WorkFailed(f"a child process exited with status {os.waitstatus_to_exitcode(status)}")
         yield child.number, b"".join(child.data)

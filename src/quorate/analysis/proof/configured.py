@@ -1,4 +1,8 @@
-"""Extracts from the CIB what `quorate prove` needs to know about services, fence devices, remote nodes and guests."""
+"""Extracts from the CIB what `quorate prove` needs to know about services, fence devices, remote nodes and guests.
+
+`quorate prove` simulates faults on a cluster's own configuration. A *service* here is any primitive other than a fence
+device or a remote connection.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""Loads the inputs of `quorate prove`: this cluster's quorate.toml and CIB, or the two files that the user names.
+"""Loads the inputs of `quorate prove`, which simulates faults: this cluster's quorate.toml and CIB, or the two files
+that the user names.
 
 Nothing is changed, and no agent is called. Two things cannot be simulated, so they are removed and reported:
 cluster-wide maintenance mode, and bundles that contain no primitive.
@@ -55,7 +56,7 @@ def mark_broken_devices(
 ) -> tuple[Cib, tuple[BrokenDevices, ...]]:
     """Return the configuration with its broken fence devices marked, and the list of those devices.
 
-    `is_own` means that this machine is a node of the cluster, so that the other nodes have the same agents.
+    `is_local_cluster` means that this machine is a node of the cluster, so that the other nodes have the same agents.
     """
     absent: dict[str, list[str]] = {}
     failed: list[str] = []
@@ -71,7 +72,7 @@ def mark_broken_devices(
         name = " ".join(failed)
         text = f"{name} {_format_predicate(failed)}: the start has failed on every node"
         remedy = (
-            f"find out why it has failed (quorate explain {failed[0]}), and mend it: crm resource cleanup {failed[0]}"
+            f"find out why it has failed (quorate explain {failed[0]}), and fix it: crm resource cleanup {failed[0]}"
         )
         broken.append(BrokenDevices(devices=tuple(failed), text=text, remedy=remedy))
     if not broken:
@@ -163,7 +164,9 @@ class Inputs(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def promises(self) -> tuple[protocol.NodePromise, ...]:
-        """Return the promises to self-fence that the nodes make with this configuration."""
+        """Return each node's promise with this configuration: its guarantee to self-fence within a known time after it
+        loses contact.
+        """
         return planned_promises(self.settings, self.cib, options_at(self.cib, 0))
 
 
@@ -199,7 +202,7 @@ def _overcommitted_nodes(settings: Settings, cib: Cib) -> tuple[MemoryShortage, 
 def given(settings: Settings, cib: Cib, source: str, *, is_own: bool = False) -> Inputs:
     """Return the inputs for a node's own quorate.toml, with the cluster-wide settings from the CIB applied.
 
-    `is_own` means that this machine is such a node. Raises NothingToProve.
+    `is_local_cluster` means that this machine is such a node. Raises NothingToProve.
     """
     try:
         agreed = agreed_settings(cib)
@@ -219,10 +222,10 @@ def _build_inputs(settings: Settings, cib: Cib, source: str, *, is_own: bool) ->
     is_maintained = options_at(simulated, 0).maintenance_mode
     if is_maintained:
         simulated = after_maintenance(simulated)
-    # the store can elect a primary that is not a cluster resource
+    # The built-in key-value store can elect a primary that is not a cluster resource.
     if not services(simulated) and not settings.store.nodes:
         raise NothingToProve(
-            f"{source} has no services that can be played, so there is nothing to prove; add them with `crm configure`"
+            f"{source} has no services that can be simulated, so there is nothing to prove; add them with `crm configure`"
         )
     return Inputs(
         settings=settings,
@@ -286,6 +289,7 @@ def _local_cib(settings: Settings) -> Cib:
 
 
 def _check(settings: Settings, cib: Cib, source: str) -> None:
+    """Check that the CIB is valid and belongs to the cluster of `settings`. Raises NothingToProve."""
     errors = [str(report) for report in validate(cib) if report.severity is Severity.ERROR]
     if errors:
         more = [f"... and {len(errors) - ERRORS_MAX} more"] if len(errors) > ERRORS_MAX else []
@@ -300,7 +304,7 @@ def _check(settings: Settings, cib: Cib, source: str) -> None:
     if cib_nodes and not set(cib_nodes) & set(ours):
         theirs = ", ".join(str(name) for name in cib_nodes)
         raise NothingToProve(
-            f"{source} is of another cluster: it has the nodes {theirs}, and quorate.toml has {', '.join(ours)}"
+            f"{source} belongs to another cluster: it has the nodes {theirs}, and quorate.toml has {', '.join(ours)}"
         )
 
 

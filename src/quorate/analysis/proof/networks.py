@@ -1,8 +1,8 @@
-"""Groups what fails together. Heartbeat links, arbiters, fence devices and other hosts in one network are assumed to be
-behind one switch.
+"""Groups what fails together, for the fault simulation of `quorate prove`.
 
-The cabling is unknown, so networks are inferred from addresses, as /24 (IPv6: /64). A host that is known only by name
-gets a network of its own.
+Heartbeat links, arbiters (third parties that help to decide quorum), fence devices and other hosts in one network are
+assumed to be behind one switch. The cabling is unknown, so networks are inferred from addresses, as /24 (IPv6: /64). A
+host that is known only by name gets a network of its own.
 """
 
 from __future__ import annotations

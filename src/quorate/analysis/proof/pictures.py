@@ -1,5 +1,6 @@
-"""Draws the results of `quorate prove` as SVG: a table of faults by services, and the timeline of one fault. Labels
-repeat what colours show.
+"""Draws the results of `quorate prove` as SVG: a table of faults by services, and the timeline of one fault.
+
+A `Proof` has one `Verdict` (outcome) for each simulated fault. Whatever a colour shows is also given in a label.
 """
 
 from __future__ import annotations
@@ -44,9 +45,10 @@ def table(proof: Proof) -> bytes:
 
 
 def _cell(verdict: Verdict, name: str) -> tuple[FaultOutcome, str]:
+    """Return the outcome and the label of one service's cell in the row of a verdict."""
     run = verdict.worst
     if not verdict.is_simulated:
-        return FaultOutcome.AT_RISK, "not played"
+        return FaultOutcome.AT_RISK, "not simulated"
     if name in run.owners:
         return FaultOutcome.UNSAFE, "runs twice"
     if name in run.down:

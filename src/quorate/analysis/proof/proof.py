@@ -1,4 +1,8 @@
-"""Runs a proof: forms a simulated cluster once, then simulates each fault with each seed in a forked copy of it."""
+"""Runs the simulation behind `quorate prove`: forms a simulated cluster once, then simulates each fault with each seed
+in a forked copy of it.
+
+A `Case` is one fault, and a `Verdict` is its outcome over all seeds. The `Proof` holds all verdicts.
+"""
 
 from __future__ import annotations
 

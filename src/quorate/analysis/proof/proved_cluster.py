@@ -2,7 +2,9 @@
 can fail.
 
 Besides the nodes, it models the networks through which links, arbiters, fence devices and other hosts are reached, the
-fence devices and the machines that each controls, the watchdogs, and the state that the status section holds.
+fence devices and the machines that each controls, the watchdogs, and the state that the status section holds. An
+arbiter is a third party, such as a quorum disk, that helps to decide which partition may continue. A node's *manager*
+is its main cluster daemon, and its *feeder* is the process that feeds the watchdog.
 """
 
 from __future__ import annotations
@@ -57,6 +59,7 @@ STEP_NS = 250 * MILLISECOND
 EVENT_DELAY_NS = 20 * MILLISECOND  # until a node learns that a service has died
 BOOT_NS = 60 * SECOND  # from power-on until the cluster software runs again
 FENCE_NS = (4 * SECOND, 5 * SECOND)  # the assumed duration of a fencing, if none has been measured
+# the range of the duration of a fence agent action that does not switch power
 QUERY_NS = (50 * MILLISECOND, 300 * MILLISECOND)
 SILENT_NS = 10 * SECOND  # after this time, an agent gives up on a device that does not answer
 FOREVER_NS = 10**6 * SECOND
@@ -79,6 +82,7 @@ class ProvedCluster(SimulatedCluster):
         return cluster
 
     def prepare(self, settings: Settings, cib: Cib, recorded: Measured | None) -> None:
+        """Set up the services, devices, networks and observers of a newly created cluster."""
         self.settings = settings
         self.services: dict[str, ProvedService] = {service.id: service for service in services(cib)}
         self.fence_devices: dict[str, Device] = {device.id: device for device in read_devices(cib)}
@@ -188,7 +192,7 @@ class ProvedCluster(SimulatedCluster):
         return "\n".join(name for name in self.all_nodes if name not in self.guest_names)
 
     def run_until_idle(self, longest_ns: int) -> bool:
-        """Advance time until the cluster is idle, or for at most `longest_ns`. Return whether it is idle."""
+        """Advance time until the cluster is idle, or for at most `timeout_ns`. Return whether it is idle."""
         end = self.world.now + longest_ns
         quiet_since = None
         while self.world.now < end:

@@ -1,9 +1,9 @@
 """Finds remedies for the faults that end badly in `quorate prove`, and verifies each in the simulated cluster before it
 is shown.
 
-A candidate is a few lines that an administrator would type. The real `crm` shell executes its commands on a copy of the
-configuration. Then the fault is simulated again, together with similar ones. A candidate is reported only if it helps
-and makes nothing worse.
+A `Verdict` is the outcome of one simulated fault. A `Candidate` is a few lines that an administrator would type. The
+real `crm` shell executes its commands on a copy of the configuration. Then the fault is simulated again, together with
+similar ones. A candidate is reported only if it helps and makes nothing worse.
 """
 
 from __future__ import annotations
@@ -39,6 +39,7 @@ AT_ONCE_MAX = 32  # the number of similar faults against which a candidate is te
 
 
 class Remedy(msgspec.Struct, frozen=True, kw_only=True):
+    """The lines to type that have helped against a fault in the simulation."""
     lines: tuple[str, ...]
 
 
@@ -116,6 +117,7 @@ def _watchdog_remedies(inputs: Inputs, proof: Proof, jobs: int) -> dict[str, Rem
 
 
 def _symptoms(verdict: Verdict, proof: Proof) -> object:
+    """Return a key that is equal for verdicts that the same remedy is likely to cure."""
     run = verdict.worst
     if is_unmonitored(verdict, proof):
         return verdict.count, verdict.word, "unseen"

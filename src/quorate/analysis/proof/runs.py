@@ -1,5 +1,7 @@
-"""One run of `quorate prove`: injects a fault into a formed cluster, and watches until it has recovered or nothing more
-will change.
+"""Performs one run of `quorate prove`: injects a fault (a `Case`) into a formed simulated cluster, and watches until it
+has recovered or nothing more will change.
+
+A service *serves* while it is available to clients. The result of a run is a `CaseRun`.
 """
 
 from __future__ import annotations
@@ -74,16 +76,16 @@ class TimelineRecorder(Observer):
             self._record(node, f"{effect.resource} {_COMPLETION_TEXTS[effect.operation]}")
 
     def on_fence_requested(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
-        self._record(by, f"{effect.device} is told: {effect.action} {target}")
+        self._record(by, f"{effect.device} is called: {effect.action} {target}")
 
     def on_power_lost(self, node: str) -> None:
-        self._record(node, "has no power any more")
+        self._record(node, "has lost power")
 
 
 # the minimum wait after a change; by then a fault is noticed, or a node that boots alone has begun to act
 LEAST_NS = 15 * SECOND
 QUIET_NS = 75 * SECOND  # if no service has started or stopped for this long, nothing more will change
-WATCHED_NS = 600 * SECOND
+WATCHED_NS = 600 * SECOND  # the limit for a whole run, to which the configuration's own waits are added
 EXPLAINED_MAX = 6
 INTENDED = ("target-role", "option")  # causes that mean that a service was stopped on purpose
 
@@ -113,8 +115,9 @@ class CaseRun(msgspec.Struct, kw_only=True):
     because: dict[str, tuple[causes.Because, ...]] = {}  # why the services in `down` do not serve
     problem: str = ""  # why the case could not be simulated
     rest: str = ""  # the name of the `IdleState` from which fenced nodes came back without causing an outage
-    digest: int = 0
+    digest: int = 0  # the simulator's digest of the run
     story: tuple[TimelineEntry, ...] = ()  # the timeline, if the run was traced
+    # the periods in which services served and nodes were off, if the run was traced
     spans: tuple[Span, ...] = ()
 
 
@@ -323,7 +326,7 @@ def _anti_colocations(cluster: ProvedCluster, cib: Cib, name: str) -> Iterator[c
 Placement = dict[str, tuple[str, ...]]
 # For each idle state after which the nodes' return caused no outage: where each service runs afterwards.
 KnownIdleStates = Mapping[str, Placement]
-"""Rests after which the return has interrupted no service -> where each serves then."""
+"""The placement of the services, by the name of the idle state."""
 
 _SUCCESS_CODES = ("0", "7", "8")  # exit codes that are not failures
 _FAILURE_TIME_PREFIX = "last-failure-"

@@ -1,5 +1,5 @@
-"""Freezes the time-dependent parts of a CIB at one moment, because the date in the simulated cluster is always the
-same.
+"""Freezes the time-dependent parts of a CIB at one moment for `quorate prove`, because the date in the simulated
+cluster is always the same.
 
 Date rules are evaluated here, and expired failures are removed.
 """

@@ -1,6 +1,8 @@
 """Formats the result of `quorate prove` as text.
 
-Grave verdicts come first, with one line per cause. The longest outage of each kind of fault follows.
+A `Proof` has one `Verdict` (outcome) for each simulated fault. A verdict is *grave* if services do not recover by
+themselves or run twice. Grave verdicts come first, with one line per cause and the remedy, if one was found. The
+longest outage of each kind of fault follows.
 """
 
 from __future__ import annotations
@@ -26,7 +28,7 @@ HEAD, TEXT, WIDTH_MAX = 12, 40, 72  # column widths: the label, and the minimum 
 ROWS_MAX = 10  # for each grave outcome
 NAMES_MAX = 8
 REASONS_MAX = 3
-NOT_PLAYED = "no fault was played, because no service runs: mend that first, then prove again"
+NOT_PLAYED = "no fault was simulated, because no service runs: fix that first, then prove again"
 AS_ABOVE = "the same as above"
 ALWAYS_LEFT_OUT = "what agents do inside"
 _FIRST = ("undefended", "fencing", "quorum", "ticket", "standby")  # causes that are shown before others
@@ -58,7 +60,7 @@ def format_proof(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], *, v
     output += [f"{'PROMISE':<{HEAD}}{in_words(message)}" for message in summarize_promises(inputs.promises)]
     if inputs.is_maintained:
         output.append(
-            f"{'MAINTENANCE':<{HEAD}}nobody mends a fault until `crm maintenance off`; this is what happens afterwards"
+            f"{'MAINTENANCE':<{HEAD}}no fault is recovered until `crm maintenance off`; this is what happens afterwards"
         )
     if not any(verdict.word is FaultOutcome.UNSAFE for verdict in proof.verdicts):
         output.append(f"{FaultOutcome.UNSAFE.text:<{HEAD}}none: no service ever had two owners")
@@ -116,7 +118,7 @@ def format_proof(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], *, v
         )
     )
     output += [
-        f"{'not played':<{HEAD}}{verdict.text}: {verdict.problem}" for verdict in proof.verdicts if verdict.problem
+        f"{'not simulated':<{HEAD}}{verdict.text}: {verdict.problem}" for verdict in proof.verdicts if verdict.problem
     ]
     return output
 
@@ -152,7 +154,7 @@ def format_outcome(verdict: Verdict) -> str:
 
 
 def format_row(verdict: Verdict, proof: Proof, width: int = TEXT, alike: Sequence[Verdict] = ()) -> str:
-    """Return the line for a verdict. It also represents the faults in `alike`, which have the same cause and of which
+    """Return the line for a verdict. It also represents the faults in `similar`, which have the same cause and of which
     this is the first.
     """
     head = f"{_format_seconds(verdict.seconds):>4} s" if verdict.word is FaultOutcome.OUTAGE else verdict.word.text
@@ -191,7 +193,7 @@ def _format_seconds(seconds: float) -> str:
 
 
 def remark(verdict: Verdict, proof: Proof, alike: Sequence[Verdict] = ()) -> Said:
-    """Return a message that says which services are affected, and why. It covers all verdicts in `alike`, if that is
+    """Return a message that says which services are affected, and why. It covers all verdicts in `similar`, if that is
     given.
     """
     run = verdict.worst
@@ -383,7 +385,7 @@ def format_comparison(old: Proof, new: Proof) -> Iterator[str]:
         if not (verdict.is_simulated and before.get(verdict.key, verdict).is_simulated)
     ]
     yield from (
-        f"unknown {verdict.text:<39} it cannot be played: {verdict.problem or before[verdict.key].problem}"
+        f"unknown {verdict.text:<39} it cannot be simulated: {verdict.problem or before[verdict.key].problem}"
         for verdict in unknown
     )
     same = len(new.verdicts) - len(unknown) - len([verdict for verdict in (*worse, *better) if verdict.key in after])

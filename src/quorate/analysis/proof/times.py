@@ -1,5 +1,5 @@
-"""The durations of agent actions for `quorate prove`: measured ones from the recording and the history, or else typical
-ones for the agent.
+"""Provides the durations of agent actions that `quorate prove` simulates: measured ones from the node's recording (the
+log of its manager's inputs) and the CIB's history, or else typical ones for the agent.
 
 The status section keeps the duration of the last run of each operation on each node (`exec-time`). The longest of these
 is used.
@@ -47,7 +47,7 @@ ASSUMED_MS_BY_AGENT: dict[str, dict[str, int]] = {
     "podman": {"start": 3_000, "stop": 10_000},
     "IPaddr2": {"start": 100, "stop": 100},
 }
-FENCING = "off"
+FENCING = "off"  # the operation under which the duration of a fence device is stored
 Measured = Mapping[tuple[str, str], int]
 """(primitive or fence device, operation) -> the longest time in milliseconds."""
 CHANGES = ("start", "stop", "promote", "demote", "migrate_to", "migrate_from")
@@ -58,8 +58,8 @@ class SlowAction(msgspec.Struct, frozen=True, kw_only=True):
 
     resource: str
     operation: str
-    needs_ms: int  # its duration
-    may_ms: int  # its timeout
+    needs_ms: int
+    may_ms: int
 
 
 class Times:

@@ -1,4 +1,8 @@
-"""Turns the simulated runs of one fault into a verdict for `quorate prove`. The worst run decides."""
+"""Turns the simulated runs of one fault into a verdict for `quorate prove`.
+
+Each fault (a `Case`) is run with several seeds. The `Verdict` is its outcome for the services, and the worst run
+decides it.
+"""
 
 from __future__ import annotations
 
@@ -46,7 +50,7 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
     seconds: float  # the longest outage
     services: tuple[str, ...]  # the affected services
     worst: CaseRun  # the run that determines the verdict
-    problem: str = ""
+    problem: str = ""  # why one of the runs could not be simulated
 
     @property
     def text(self) -> str:
@@ -54,7 +58,7 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_simulated(self) -> bool:
-        """Return whether the simulation succeeded. If not, the outcome is unknown, whatever `word` says."""
+        """Return whether the simulation succeeded. If not, the outcome is unknown, whatever `outcome` says."""
         return not self.worst.problem
 
     @property
@@ -64,11 +68,12 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def because(self) -> tuple[Because, ...]:
+        """Return the distinct reasons why services stay down in the worst run."""
         return tuple(dict.fromkeys(cause for causes in self.worst.because.values() for cause in causes))
 
 
 def outcome_of(run: CaseRun, count: int = 1) -> FaultOutcome:
-    """Return the outcome of one run. `count` is the number of simultaneous faults.
+    """Return the outcome of one run. `fault_count` is the number of simultaneous faults.
 
     In a double fault, a node that cannot be fenced is expected, because its device has failed too.
     """

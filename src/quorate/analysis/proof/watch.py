@@ -1,8 +1,9 @@
 """Tracks the availability of services in `quorate prove`, from the real state of the simulated machines and not from
 the cluster's view.
 
-A service counts as down from the moment when its stop begins or its machine freezes, until a start or a promotion
-completes.
+A service *serves* while it is available to clients. It counts as down from the moment when its stop begins or its
+machine freezes, until a start or a promotion completes. An *owner* is a node that runs a service that only one node may
+run.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from quorate.simulation.services import primitive_id
 
 from .configured import ProvedService, ServingMode
 
-_NO_TAKEOVER = "no right to take over"
+_NO_TAKEOVER = "no right to take over"  # part of the reason in an `action-refused` report
 
 
 class Span(msgspec.Struct, frozen=True, kw_only=True):
@@ -49,7 +50,7 @@ class ServiceWatch(Observer):
         self.fenced: dict[str, str] = {}  # node -> the node that first fenced it
         self.self_fenced_nodes: set[str] = set()
         self.wrongly_fenced: dict[str, str] = {}  # a node that lost power although another was the target -> the device
-        # A service that was to start while a lost node might still run it -> the node that refused.
+        # a service that was to start while a lost node might still run it -> the node that refused
         self.refused: dict[str, str] = {}
         self.unfenced: dict[str, str] = {}  # lost node that could not be fenced -> why
         # lost node -> the time from the fault until the others knew that it was off
@@ -263,8 +264,8 @@ class Guests(Observer):
     ) -> None:
         """Create the observer.
 
-        `names` maps each providing service to its guest's name. `inside` maps each bundle container to the service
-        inside it.
+        `guest_names` maps each providing service to its guest's name. `bundled_services` maps each bundle container to
+        the service inside it.
         """
         self._cluster = cluster
         self._watch = watch

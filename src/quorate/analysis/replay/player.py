@@ -1,7 +1,8 @@
-"""Replays one segment (file) of a recording: restores the manager from its checkpoint, and feeds it the recorded
-events.
+"""Replays one segment (file) of a recording, for `quorate replay`: restores the manager from its checkpoint, and feeds
+it the recorded events.
 
-The replay uses the core of this release, which may differ from the release that made the recording.
+The manager is the deterministic state machine of a node's main daemon: it takes events and returns effects. The replay
+uses the manager of this release, which may differ from the release that made the recording.
 """
 
 from __future__ import annotations
@@ -50,6 +51,7 @@ class Player:
 
     @property
     def is_between_views(self) -> bool:
+        """Return whether a membership change is in progress, during which the manager defers status queries."""
         return self.manager.requests.queries.defers_status
 
     def _wall_ns(self, at: int) -> int:
@@ -72,11 +74,11 @@ class Player:
                 self.differing += moments.digest(effects) != recorded.effects
                 yield ReplayedEvent(self.wall_ns, event, effects)
         except (RecordingError, moments.MomentError) as error:
-            self.problem = f"{self.segment.name} can be read up to here only: {error}"
+            self.problem = f"{self.segment.name} can only be read up to here: {error}"
         except Exception as error:  # the state comes from another release or an untrusted source
             why = f"{type(error).__name__}: {str(error)[:200]}"
             self.problem = (
-                f"this release cannot play {self.segment.name} from here on ({why}): use the one that has recorded it"
+                f"this release cannot replay {self.segment.name} from here on ({why}): use the one that has recorded it"
             )
 
     def _recorded_events(self) -> Iterator[moments.RecordedEvent]:

@@ -1,9 +1,9 @@
-"""Finds recordings of the managers' inputs, and aligns those of several nodes in time.
+"""Finds recordings of the managers' inputs, and aligns those of several nodes in time, for `quorate replay` and the
+other commands that read them.
 
-Recordings can be in a report (a directory or an archive), in a node's state directory, or in any directory of recording
-files.
-
-A report may come from an untrusted source, so an archive is never extracted. It is only read, within size limits.
+A manager is a node's main cluster daemon. Recordings can be in a report (a directory or an archive), in a node's state
+directory, or in any directory of recording files. A report may come from an untrusted source, so an archive is never
+extracted. It is only read, within size limits.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ class RecordingSegment(msgspec.Struct, frozen=True):
 
     name: str
     data: bytes
-    opening: Opening
+    opening: Opening  # the header: the node, the start time and the manager's checkpoint
 
 
 class FoundRecordings(msgspec.Struct):
@@ -90,7 +90,7 @@ def _scan_archive(path: Path, recordings: FoundRecordings) -> None:
         for number, entry in enumerate(archive):
             unpacked += entry.size
             if number >= FILES_MAX or unpacked > UNPACKED_MAX or held > HELD_MAX:
-                recordings.problems.append(f"{path} is too large: what stands behind {entry.name} in it was not read")
+                recordings.problems.append(f"{path} is too large: the entries after {entry.name} were not read")
                 return
             parts = entry.name.split("/")
             if entry.isreg() and parts[-2:-1] == [DIRECTORY] and FILE_NAME.fullmatch(parts[-1]):
@@ -108,7 +108,7 @@ def _scan_archive(path: Path, recordings: FoundRecordings) -> None:
 
 SEARCHED_SEGMENTS = 4  # how many of a node's segments nearest to the moment are searched
 DeliveryTimes = Mapping[tuple[ViewId, int, int], int]
-"""Messages of the cluster, and when a node heard them by its clock."""
+"""The time at which a node received each cluster message, by its own clock."""
 
 
 def segment_at(segments: Sequence[RecordingSegment], at_ns: int) -> RecordingSegment | None:

@@ -1,4 +1,5 @@
-"""Prints output that is derived from a recording, and parses and formats its times.
+"""Prints output that is derived from a recording (the log of a node's inputs), and parses and formats its times, for
+the commands that read recordings.
 
 Output is escaped and printed line by line, because the recording may be untrusted and each step of a replay takes time.
 """

@@ -1,1 +1,1 @@
-"""`quorate update`: the plan with its predicted outages."""
+"""Plans a rolling update of the nodes for `quorate update`, and predicts the outages that it causes."""

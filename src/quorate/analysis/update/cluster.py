@@ -1,4 +1,8 @@
-"""The connection through which the `quorate update` commands query and change the running cluster."""
+"""The connection through which the `quorate update` commands query and change the running cluster.
+
+A *run* is one rolling update of all nodes, and a *turn* is one node's part of it. The *updater* is the process on each
+node that installs the packages.
+"""
 
 from __future__ import annotations
 
@@ -65,7 +69,7 @@ class UpdatedCluster:
         if status.updates is None:
             message = (
                 "This node shows no updates: it runs another release (`quorate reload` changes to this one), "
-                "or access lists hide them"
+                "or ACLs hide them"
             )
             raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, message)
         return status.updates

@@ -1,5 +1,7 @@
-"""Predicts what a rolling update will do to the services, by simulating the same run with the agents' recorded
-durations.
+"""Predicts what a rolling update will do to the services, for the plan that `quorate update` shows.
+
+It runs the same update in a simulated cluster, using the recorded durations of the resource agents. A *run* is one
+update of all nodes, and a *turn* is one node's part of it.
 """
 
 from __future__ import annotations
@@ -69,7 +71,7 @@ class _PlannedTasks(TaskModel):
 def predict_update(inputs: Inputs, plan: UpdatePlan, now: int) -> Prediction:
     cluster, is_formed = form_cluster(inputs.settings, inputs.cib, inputs.recorded)
     if not is_formed or not _place_services(cluster, inputs, now):
-        return Prediction(problem="the simulated cluster does not come to rest")
+        return Prediction(problem="the simulated cluster does not become idle")
     for name, host in cluster.all_nodes.items():
         if name not in cluster.guest_names:
             SimulatedUpdater(cluster, host, _PlannedTasks(plan))
@@ -183,6 +185,7 @@ def _allowed_ms(cluster: ProvedCluster, cib: Cib) -> Counter[str]:
 def _moves(
     node: str, step: UpdateStep, before: _Placements, after: _Placements, allowed_ms: Counter[str]
 ) -> list[Move]:
+    """Return the moves that happened between two placements, during one step of a node's turn."""
     moves = []
     for top, (target, outages) in after.items():
         origin, former = before[top]

@@ -1,4 +1,8 @@
-"""Formats the plan and the state of a rolling update, as text or as values for JSON."""
+"""Formats the plan and the state of a rolling update for `quorate update`, as text or as values for JSON.
+
+A *run* is one update of all nodes, and a *turn* is one node's part of it. A `Survey` lists the packages that a node
+would install.
+"""
 
 from __future__ import annotations
 
@@ -126,9 +130,9 @@ def _format_risk(risk: Risk) -> Iterator[str]:
 def _format_remedy(plan: UpdatePlan) -> Iterator[str]:
     risks = plan.risks.values()
     if any(risk.needed for risk in risks):
-        yield "This cluster cannot bear a failure while a node is out. For that it needs five nodes with a vote each"
+        yield "This cluster cannot tolerate a failure while a node is out. For that it needs five nodes with a vote each"
     elif any(risk.alone for risk in risks):
-        yield "Some services cannot bear a failure while a node is out. For that they need a third node that may run them"
+        yield "Some services cannot tolerate a failure while a node is out. For that they need a third node that may run them"
 
 
 def format_run(run: UpdateRun) -> Iterator[str]:

@@ -1,5 +1,5 @@
 """Shows what would have happened with another setting, by re-enacting a recorded incident in the simulated cluster.
 
-`script` reads from the recording what befell the cluster, `cluster` plays it, `changes` makes another configuration, `outcome` compares,
-The command is `cli/what_if`.
+`script` extracts the external events from the recording, `changes` builds the alternative configuration, and
+`reenactment` runs the simulation. The command is in `cli/what_if`.
 """

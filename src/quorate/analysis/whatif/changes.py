@@ -35,7 +35,7 @@ class OptionChange(msgspec.Struct, frozen=True):
 
 
 class Variant(msgspec.Struct, frozen=True):
-    """The cluster with one option changed. `was` is the previous value, or "" if it was not set."""
+    """The cluster with one option changed. `old_value` is the previous value, or "" if it was not set."""
 
     option: str
     value: str
@@ -48,7 +48,7 @@ def make_variant(text: str, configuration: ManagerConfiguration, cib: Cib) -> Va
     """Return the cluster with one OPTION=VALUE applied. Raises CommandFailed."""
     option, equals, value = text.partition("=")
     if not equals or not option or not value:
-        raise _usage_error(f"{text!r} is no OPTION=VALUE, such as stonith-timeout=90s or pgsql.stop.timeout=40s")
+        raise _usage_error(f"{text!r} is not OPTION=VALUE, such as stonith-timeout=90s or pgsql.stop.timeout=40s")
     if option in SETTINGS or option.startswith("votes."):
         return _settings_variant(option, value, configuration, cib)
     change = parse_change(text, cib)

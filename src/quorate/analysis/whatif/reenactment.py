@@ -1,8 +1,9 @@
-"""Re-enacts the script of an incident in the simulator, with the same nodes, services and faults, under the original or
-another configuration.
+"""Re-enacts a recorded incident in the simulator for `quorate what-if`, with the same nodes, services and faults, under
+the original or another configuration.
 
-Agents and fence devices take as long as they did in the incident. The real duration of an action that timed out is
-unknown, so the caller supplies an assumption.
+The input is a `Script`, which has the incident's external events and action results. The output is a list of `Fact`s,
+the same events that a real recording yields. Agents and fence devices take as long as they did in the incident. The
+real duration of an action that timed out is unknown, so the caller supplies an assumption.
 """
 
 from __future__ import annotations
@@ -35,12 +36,12 @@ from .script import ExternalEvent, ExternalEventKind, RecordedResult, Script
 FORM_NS = 180 * SECOND
 AFTER_NS = 900 * SECOND  # how long the cluster may keep working after the incident's original end
 STEP_NS = 250 * MILLISECOND
-QUIET_NS = 5 * SECOND
+QUIET_NS = 5 * SECOND  # the simulation ends when the cluster has been idle for this long
 NEVER = 10**9 * SECOND
 
-Key = tuple[str, str, str]
+Key = tuple[str, str, str]  # (node, primitive, operation)
 AssumedDurations = Mapping[Key, int]
-"""How long actions would have needed that were cut off, in ns."""
+"""The assumed real duration of each action that timed out, in ns."""
 
 
 class ReenactmentError(Exception):
@@ -153,6 +154,7 @@ class _FactRecorder(Observer):
 class _RecordedCluster(SimulatedCluster):
     """A simulated cluster whose fence devices identify nodes by name, and repeat their recorded results."""
 
+    # by target: whether each remaining attempt works, and how long it takes
     fencing: dict[str, list[tuple[bool, int]]]
 
     def fence(self, by: str, effect: fx.RunFenceAgent, done: Callable[[int], None]) -> None:
@@ -256,7 +258,7 @@ def _form(cluster: SimulatedCluster, script: Script) -> None:
         node.boot()
     while reason := busy_reason(cluster):
         if cluster.world.now > FORM_NS:
-            raise ReenactmentError(f"the simulated cluster does not come to rest before it begins: {reason}")
+            raise ReenactmentError(f"the simulated cluster does not become idle before the incident begins: {reason}")
         cluster.world.run_until(cluster.world.now + STEP_NS)
     for running in script.running:
         if running.node in script.online and running.instance not in cluster.nodes[running.node].machine.services:

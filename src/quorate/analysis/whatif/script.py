@@ -1,7 +1,8 @@
-"""Extracts a script for the simulator from a recorded incident.
+"""Extracts a script for the simulator from a recorded incident, for `quorate what-if`.
 
-The script has the external events: which node was lost when, which service died, and what operators typed. It also has
-the duration and result of each action. It does not have the cluster's response, because the simulation produces that.
+An incident is a chain of related `Fact`s, which are events taken from a node's recording. The script has the external
+events: which node was lost when, which service died, and what operators typed. It also has the duration and result of
+each action. It does not have the cluster's response, because the simulation produces that.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ OCF_NOT_RUNNING = 7
 
 class ExternalEventKind(enum.Enum):
     LOST = "lost"  # a machine was lost unexpectedly
-    BACK = "back"
+    BACK = "back"  # a node rejoined
     STOPPED = "stopped"  # an operator stopped the node
     DIED = "died"  # a service died
     SICK = "sick"  # a service runs, but its monitor fails
@@ -35,7 +36,7 @@ class ExternalEventKind(enum.Enum):
 
 
 class ExternalEvent(msgspec.Struct, frozen=True, kw_only=True):
-    """An external event, `after` nanoseconds from the start of the incident."""
+    """An external event, `offset_ns` nanoseconds after the start of the incident."""
 
     after: int
     what: ExternalEventKind
@@ -45,7 +46,7 @@ class ExternalEvent(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RecordedResult(msgspec.Struct, frozen=True):
-    """The result of an agent's action. If it timed out (`is_cut_off`), its real duration is unknown."""
+    """The result of an agent's action. If it timed out, its real duration is unknown."""
 
     rc: int
     took: int
@@ -67,7 +68,7 @@ class Script(msgspec.Struct, frozen=True, kw_only=True):
     cib: Cib
     online: tuple[str, ...]
     running: tuple[RunningInstance, ...]
-    deeds: tuple[ExternalEvent, ...]  # the external events
+    deeds: tuple[ExternalEvent, ...]
     results: dict[tuple[str, str, str], tuple[RecordedResult, ...]]  # by (node, primitive, operation), in order
     # by target: whether each attempt worked, and how long it took
     fencing: dict[str, tuple[tuple[bool, int], ...]]
@@ -80,7 +81,9 @@ class Script(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def build_script(incident: Incident, before: Manager) -> Script:
-    """Return the script of an incident. `before` is a member's manager in its state at the start of the incident."""
+    """Return the script of an incident. `initial_manager` is a member's manager (its cluster daemon) in its state at
+    the start of the incident.
+    """
     cib = before.state.cib.copy()
     return Script(
         configuration=before.configuration,

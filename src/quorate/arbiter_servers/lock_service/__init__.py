@@ -3,5 +3,5 @@ a time.
 
 The decisions are made in `core/locks`. This package has the configuration file (`config`), authentication (`access`),
 persistence (`store`, `sqlite_store`, `etcd_store`), the queue in which requests are decided and written (`service`),
-the HTTP API (`api`, `openapi`) and the command (`command`).
+the HTTP API (`api`, `openapi`) and the process (`server`). The command is in `cli/quorate_arbiter`.
 """

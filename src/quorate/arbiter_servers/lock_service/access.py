@@ -1,5 +1,5 @@
-"""Authenticate the clients of the lock service: by token hash on the JSON interface, and by address on the plain
-interface.
+"""Authenticates the clients of the lock service `quorate-arbiter`: by token hash on the JSON interface, and by address
+on the plain text interface for scripts.
 
 This module does no I/O. A token is always compared with all known hashes, each in constant time.
 """

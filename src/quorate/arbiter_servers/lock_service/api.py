@@ -1,8 +1,11 @@
-"""The HTTP interfaces of the lock service: a JSON API, and a plain text one for scripts.
+"""The HTTP interfaces of the lock service `quorate-arbiter`: a JSON API, and a plain text one for scripts.
 
 The JSON API has `POST /v1/locks/NAME`, `GET /v1/locks/NAME`, `/metrics`, `/healthz`, `/openapi.json` and `/docs`. This
 module validates requests and maps outcomes to HTTP statuses. A body has a size limit, must arrive in time, and may
-contain only known keys. `openapi` describes the API from the same tables.
+contain only known keys.
+
+`openapi` describes the API from the same tables, and defines the bodies: `Ask` is the request, `Told` the response,
+`Mistaken` an error, and `Unserved` the error for status 503.
 """
 
 from __future__ import annotations
@@ -210,7 +213,7 @@ class Interface:
         try:
             return decode_json(await self._read_body(request), kind)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-            raise HttpRefusal(400, "bad-request", f"the body is not what it should be: {error}") from None
+            raise HttpRefusal(400, "bad-request", f"the request body is invalid: {error}") from None
 
     async def _read_body(self, request: Request) -> bytes:
         length = request.headers.get("content-length", "")

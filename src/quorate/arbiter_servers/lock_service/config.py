@@ -1,8 +1,9 @@
-"""Parse and validate arbiter.toml, the configuration of the lock service. Every error names its line, its key and a
-remedy.
+"""Parses and validates arbiter.toml, the configuration of the lock service `quorate-arbiter`. Every error names its
+line, its key and a remedy.
 
-This module checks the structure of the file and its consistency. `command.check` checks the machine: whether files can
-be read and the state directory can be written.
+The service has a JSON interface whose clients use tokens, and an optional *plain* text interface for scripts. This
+module checks the structure of the file and its consistency. `quorate-arbiter check` also checks the machine: whether
+files can be read and the state directory can be written.
 """
 
 from __future__ import annotations
@@ -150,7 +151,7 @@ def _validate_etcd(etcd: Etcd) -> Iterator[toml_file.Finding]:
         if not re.fullmatch(r"https?://[^/\s]+", endpoint):
             yield (
                 ("etcd", "endpoints", number),
-                f"{endpoint!r} is no http:// or https:// address",
+                f"{endpoint!r} is not an http:// or https:// address",
                 "write http://HOST:2379",
             )
     if bool(etcd.user) != bool(etcd.password_file):
@@ -160,13 +161,13 @@ def _validate_etcd(etcd: Etcd) -> Iterator[toml_file.Finding]:
 def validate_listen(listen: Listen) -> Iterator[toml_file.Finding]:
     address = _address(listen.address)
     if address is None:
-        yield ("listen", "address"), f"{listen.address!r} is no address of this machine", "give an IPv4 or IPv6 address"
+        yield ("listen", "address"), f"{listen.address!r} is not an address of this machine", "give an IPv4 or IPv6 address"
     if bool(listen.certificate) != bool(listen.key):
         yield ("listen",), "certificate and key belong together", "give both, or none on a loopback address"
     elif not listen.certificate and not listen.insecure and not (address and address.is_loopback):
         yield (
             ("listen", "certificate"),
-            "without TLS the clients' tokens can be read on the way",
+            "without TLS the clients' tokens can be read in transit",
             "give certificate and key (PEM), listen on 127.0.0.1, or set insecure = true on a network of your own",
         )
 
@@ -178,13 +179,13 @@ def _validate_clients(clients: tuple[TokenClient, ...]) -> Iterator[toml_file.Fi
         key_path: tuple[str | int, ...] = ("clients", number)
         for name in (client.name, *client.owners):
             if not NAME.fullmatch(name):
-                yield (*key_path, "name"), f"{name!r} is no name", "use up to 64 letters, digits, and . _ -"
+                yield (*key_path, "name"), f"{name!r} is not a valid name", "use up to 64 letters, digits, and . _ -"
         if client.name in seen:
             yield (*key_path, "name"), f"{client.name} is there twice", "give each client one entry"
         if not HASH.fullmatch(client.token_sha256):
             yield (
                 (*key_path, "token_sha256"),
-                "is no SHA-256 in 64 hexadecimal digits",
+                "is not a SHA-256 in 64 hexadecimal digits",
                 "make one with `quorate-arbiter token`",
             )
         elif client.token_sha256 in hashes:
@@ -199,14 +200,14 @@ def _validate_clients(clients: tuple[TokenClient, ...]) -> Iterator[toml_file.Fi
 
 def _validate_plain(interface: Plain) -> Iterator[toml_file.Finding]:
     if _address(interface.address) is None:
-        yield ("plain", "address"), f"{interface.address!r} is no address", "give an IPv4 or IPv6 address"
+        yield ("plain", "address"), f"{interface.address!r} is not an address", "give an IPv4 or IPv6 address"
     if not interface.clients:
         yield ("plain",), "nobody may ask: it has no [[plain.clients]]", "add one with name and address for each client"
     seen: set[str] = set()
     for number, client in enumerate(interface.clients):
         key_path: tuple[str | int, ...] = ("plain", "clients", number)
         if not NAME.fullmatch(client.name):
-            yield (*key_path, "name"), f"{client.name!r} is no name", "use up to 64 letters, digits, and . _ -"
+            yield (*key_path, "name"), f"{client.name!r} is not a valid name", "use up to 64 letters, digits, and . _ -"
         if client.name in seen:
             yield (*key_path, "name"), f"{client.name} is there twice", "give each client one entry"
         seen.add(client.name)
@@ -215,7 +216,7 @@ def _validate_plain(interface: Plain) -> Iterator[toml_file.Finding]:
         except ValueError as error:
             yield (
                 (*key_path, "address"),
-                f"{client.address!r} is no address or network ({error})",
+                f"{client.address!r} is not an address or network ({error})",
                 "write 192.0.2.11 or 192.0.2.0/24",
             )
 

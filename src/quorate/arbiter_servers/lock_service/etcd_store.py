@@ -1,12 +1,17 @@
-"""Store the locks in etcd 3 through its JSON gateway. A write is durable when a majority of etcd's members has it.
+"""Stores the locks of `quorate-arbiter` in etcd 3 through its JSON gateway. A write is durable when a majority of
+etcd's members has it.
 
-At startup the service writes the name of its run to `PREFIX/instance`. Each write also updates `PREFIX/token`, and
-succeeds only if that name is still there and the token is as the previous write left it. This has three consequences:
+At startup the service writes the id of its run (one start of the process) to `PREFIX/instance`. Each write also updates
+`PREFIX/token`, the last fencing token, and succeeds only if that id is still there and the token is as the previous
+write left it. This has three consequences:
+
 - A second service that starts makes the first one exit.
 - Restoring etcd from a backup makes the service exit, and the next start detects the restore by its marker
-  (`store.Mark`).
+  (`store.RunMarker`).
 - A request that one endpoint does not answer can be repeated at the next. If it is executed twice or late, it changes
   nothing.
+
+The store is *unsettled* while it may lack leases that are still valid.
 
 etcd keeps every old value until it is compacted, and refuses writes when its quota is full. So `maintain` compacts
 everything that is older than its previous call, as Kubernetes does, and warns when the quota is nearly reached.
@@ -76,9 +81,9 @@ def _password(path: str) -> str:
             data = file.read(PASSWORD_BYTES_MAX + 1)
         password = secret_in(data)
     except (OSError, NotText) as error:
-        reason = getattr(error, "strerror", None) or "is no text"
+        reason = getattr(error, "strerror", None) or "is not text"
         raise StoreError(
-            f"etcd: password_file {path}: cannot be read: {reason}; correct its place or its rights", is_final=True
+            f"etcd: password_file {path}: cannot be read: {reason}; correct its path or its permissions", is_final=True
         ) from None
     if not password or len(data) > PASSWORD_BYTES_MAX:
         raise StoreError(f"etcd: password_file {path}: holds no password; write it there as one line", is_final=True)
@@ -185,6 +190,7 @@ _LEVELS = (95, 90, 80)  # percent of the quota; each level is reported once
 
 
 class _Row(msgspec.Struct, frozen=True, kw_only=True):
+    """A lock as it is stored in etcd."""
     name: str
     owner: str
     token: int
@@ -299,14 +305,14 @@ class EtcdStore:
             self._revision = written_at  # an earlier attempt of this request has succeeded
         elif holder != run and taken_at > self._revision:
             raise StoreError(
-                f"etcd: another service has started on {self._prefix}; this one ends, and is not to be started again: one service "
+                f"etcd: another service has started on {self._prefix}; this one exits, and must not be started again: one service "
                 "for each prefix",
                 is_final=True,
                 is_taken=True,
             )
         else:
             raise StoreError(
-                f"etcd: an old state of {self._prefix} was put back; the service ends, and reads it anew when started",
+                f"etcd: an old state of {self._prefix} was restored; the service exits, and reads it again when started",
                 is_final=True,
             )
 
@@ -319,7 +325,7 @@ class EtcdStore:
         return {"request_put": {"key": self._key(name), "value": _b64(value)}}
 
     def _read(self, name: str, to: str = "") -> dict[str, tuple[bytes, int]]:
-        """Read one key, or the range from `name` up to `to`. Raises `StoreError`."""
+        """Read one key, or the range from `name` up to `range_end`. Raises `StoreError`."""
         return self._entries(self._call("/v3/kv/range", {"key": self._key(name), "range_end": _b64(to)}))
 
     def _entries(self, response: dict[str, Any]) -> dict[str, tuple[bytes, int]]:
@@ -364,7 +370,7 @@ class EtcdStore:
             status = self._gateway.call_once("/v3/maintenance/status", {})
             size, quota = int(status.get("dbSize", 0)), int(status.get("dbSizeQuota", 0)) or QUOTA_BYTES_DEFAULT
         except (_Refusal, OSError, TypeError, ValueError) as error:
-            return f"etcd: {endpoint}: does not tell its size: {error}; watch it by other means"
+            return f"etcd: {endpoint}: does not report its size: {error}; watch it by other means"
         level = next((percent for percent in _LEVELS if size * 100 >= percent * quota), 0)
         if not level:
             return ""

@@ -1,5 +1,8 @@
-"""The request and response types of the lock service's JSON API, and its description as OpenAPI 3.1 and as a
-self-contained HTML page.
+"""The request and response types of the JSON API of the lock service `quorate-arbiter`, and its description as OpenAPI
+3.1 and as a self-contained HTML page.
+
+The class names are published as the schema names of the API: `Ask` is the request, `Told` the response, `Mistaken` an
+error, and `Unserved` the error for status 503. A `token` is a lease's fencing token.
 """
 
 from __future__ import annotations
@@ -34,7 +37,7 @@ MESSAGES = {
     LockOutcome.RELEASED: "released",
     LockOutcome.FREE: "nobody holds it",
     LockOutcome.HELD: "another holds it",
-    LockOutcome.LOST: "this token's lease is no longer yours: acquire anew",
+    LockOutcome.LOST: "this token's lease is no longer yours: acquire it again",
     LockOutcome.STALE: "a newer configuration of the cluster has been here",
     LockOutcome.SETTLING: "the service has restarted and waits until every lease that may be out has run out",
     LockOutcome.FULL: "no room for another lock: raise locks_max",

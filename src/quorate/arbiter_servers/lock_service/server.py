@@ -1,5 +1,8 @@
-"""The process of the lock service. It serves both HTTP interfaces from one event loop, and exits cleanly on a signal or
-a store failure.
+"""The process of the lock service `quorate-arbiter`. It serves both HTTP interfaces (JSON and plain text) from one
+event loop, and exits cleanly on a signal or a store failure.
+
+The witness, which is built on the lock service, shares these helpers. *Confinement* is the sandbox that limits which
+files the process can access.
 """
 
 from __future__ import annotations
@@ -148,7 +151,7 @@ async def _serve(
         log_line("info", f"{name}: listening on {kind}://{address}:{port}")
     if service.settling_ms():
         log_line(
-            "notice", f"nothing new is granted for {service.settling_ms()} ms: leases from before the start may be out"
+            "notice", f"nothing new is granted for {service.settling_ms()} ms: leases from before the start may still be valid"
         )
     if on_started is not None:
         on_started(addresses)

@@ -1,11 +1,13 @@
-"""The single queue in which lock requests are decided and made durable before they are answered.
+"""The single queue in which the lock service `quorate-arbiter` decides lock requests and makes them durable before they
+are answered.
 
 A request that arrives while a batch is being written waits for the next batch. A batch is decided at once, written in
 one transaction by a separate thread, and only then answered. That includes refusals, so no answer depends on something
 that a crash could undo.
 
 A batch that cannot be written is rolled back and answered with `Unavailable`. If the contents of the disk are in doubt,
-the service exits.
+the service exits. After a start on a new or restored store, the service is *settling*: it grants nothing new until all
+earlier leases must have expired.
 """
 
 from __future__ import annotations
@@ -35,6 +37,7 @@ CONTENT_TYPE = (
 
 
 class Metrics:
+    """The Prometheus metrics of the lock service."""
     def __init__(self) -> None:
         self.registry = CollectorRegistry()
         self.requests = Counter(
@@ -120,6 +123,7 @@ class LockService:
             settle_ms=plain_ms if contents.is_new and configuration.plain else 0,
         )
         self._unsettled = contents.is_new
+        # Each entry decides one request, and returns the callback that answers it after the write.
         self._pending: list[Callable[[], Callable[[StoreError | None], None]]] = []
         self._wake = asyncio.Event()
         self._thread = ThreadPoolExecutor(1, "store")

@@ -1,11 +1,12 @@
-"""Store the locks in one SQLite file, with a write-ahead log, one sync per batch, and one process at a time.
+"""Stores the locks of `quorate-arbiter` in one SQLite file, with a write-ahead log, one sync per batch, and one process
+at a time.
 
 At each start, fencing tokens continue from at least the wall clock in milliseconds. So they do not go backwards even if
 the file is lost or restored from a backup.
 
-A restored file is detected by its marker (`store.Mark`): the run of the service that wrote it, and the number of
-batches. It counts as new, as every file does after a boot, and nothing is granted until the longest lease may have
-expired.
+A restored file is detected by its marker (`store.RunMarker`): the run of the service that wrote it, and the number of
+batches. It counts as new (*unsettled*), as every file does after a boot, and nothing is granted until the longest lease
+may have expired.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ CREATE TABLE IF NOT EXISTS lock (
 CREATE TABLE IF NOT EXISTS counter (name TEXT PRIMARY KEY, value NOT NULL) WITHOUT ROWID;
 """
 _WRITE = "INSERT OR REPLACE INTO lock VALUES (?, ?, ?, ?, ?, ?, ?)"
-_LOCKS, _PLAIN = "locks", "plain"
+_LOCKS, _PLAIN = "locks", "plain"  # the namespaces of the locks of the two interfaces
 
 
 class SqliteStore:
@@ -162,7 +163,7 @@ class SqliteStore:
                     self._connection.execute("ROLLBACK")
             except sqlite3.Error:
                 is_full = False  # the state of the disk is unknown now
-            remedy = "make room on the disk" if is_full else "look at the disk; the service ends"
+            remedy = "make room on the disk" if is_full else "check the disk; the service exits"
             raise StoreError(f"{self._path}: cannot be written: {error}; {remedy}", is_final=not is_full) from None
         self._mark.write(self._batches)
 

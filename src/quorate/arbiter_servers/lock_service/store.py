@@ -1,6 +1,8 @@
-"""The storage interface of the lock service: read everything once, then write changes durably, one batch at a time.
+"""The storage interface of the lock service `quorate-arbiter`: read everything once, then write changes durably, one
+batch at a time.
 
-This module also has the marker that detects a store that was restored from a backup.
+`plain_locks` are the locks of the plain text interface, and `last_token` is the highest fencing token so far. This
+module also has the marker that detects a store that was restored from a backup.
 """
 
 from __future__ import annotations

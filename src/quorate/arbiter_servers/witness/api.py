@@ -1,12 +1,13 @@
-"""The witness's HTTP/JSON interface for nodes. It has one token per node, and the same checks and limits as the lock
-service.
+"""The HTTP/JSON interface through which nodes talk to the witness, a third party that decides which partition of a
+split cluster continues.
 
-The witness decides a split: it gives its grant (a lock) to one partition, and "cuts" the power of the other nodes.
+The witness gives its *grant* (a lock with a lease) to one partition, and *cuts* the power of the other nodes. Each node
+has its own token, and requests have the same checks and limits as those of the lock service.
 
 | Request | Purpose |
 |---|---|
 | `POST /v1/clusters/NAME/state` | a node reports its state |
-| `POST /v1/clusters/NAME/grant` | acquire, renew, release or look at the grant for the node's partition |
+| `POST /v1/clusters/NAME/grant` | acquire, renew, release or query the grant for the node's partition |
 | `POST /v1/clusters/NAME/power` | a node has another node powered off or on, or queries its power state |
 | `GET /v1/clusters/NAME` | what the witness knows |
 | `/metrics`, `/healthz` | |
@@ -50,7 +51,7 @@ REFUSALS_PER_S = (
     # The rate at which refusals are recorded per requester and target, so that a node that keeps asking cannot flood
     # the audit log.
     1 / 60
-)  # that are recorded of one node about another: who asks again and again takes no room from the rest
+)
 NAMES_MAX = 64
 
 Name = Annotated[str, msgspec.Meta(max_length=64)]
@@ -337,10 +338,11 @@ class WitnessInterface(Interface):
         served = self._clusters.get(name)
         node = self._names[client.name]
         if served is None or client.name != client_name(name, node):
-            raise HttpRefusal(403, "forbidden", "this token is of a node of another cluster")
+            raise HttpRefusal(403, "forbidden", "this token belongs to a node of another cluster")
         return served, node
 
     def _members(self, served: _ClusterState, node: str, members: tuple[str, ...]) -> tuple[str, ...]:
+        """Return the sorted members of a partition, including `node`. Raises HttpRefusal for an unknown name."""
         for name in members:
             if name not in served.nodes:
                 raise HttpRefusal(

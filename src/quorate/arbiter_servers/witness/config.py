@@ -1,4 +1,9 @@
-"""Parse and validate witness.toml, the configuration of the witness. Every error names its line, its key and a remedy."""
+"""Parses and validates witness.toml, the configuration of `quorate-witness`. Every error names its line, its key and a
+remedy.
+
+The witness is a third party that gives its *grant* (the right to continue) to one partition of a split cluster, and
+powers off the other nodes through their fence devices.
+"""
 
 from __future__ import annotations
 
@@ -48,7 +53,9 @@ class ServedCluster(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
     # Whether the witness powers off the losing partition by itself. Otherwise it does so only at the request of the
     # partition that holds the grant.
     cut: bool = True
+    # how long the witness waits for the other partitions to ask before it decides
     settle_ms: Annotated[int, msgspec.Meta(ge=0, le=10_000)] = 600
+    # a node that has not reported for this long counts as silent
     silent_ms: Annotated[int, msgspec.Meta(ge=500, le=60_000)] = 3_000
 
 
@@ -97,7 +104,7 @@ def _validate(configuration: WitnessConfig) -> Iterator[toml_file.Finding]:
     for number, cluster in enumerate(configuration.clusters):
         cluster_path: problems.Path = ("clusters", number)
         if not NAME.fullmatch(cluster.name):
-            yield (*cluster_path, "name"), f"{cluster.name!r} is no name", "use the name in the cluster's quorate.toml"
+            yield (*cluster_path, "name"), f"{cluster.name!r} is not a valid name", "use the name in the cluster's quorate.toml"
         if cluster.name in names:
             yield (*cluster_path, "name"), f"{cluster.name} is there twice", "give each cluster its own name"
         names.add(cluster.name)
@@ -113,14 +120,14 @@ def _validate_nodes(
     for number, node in enumerate(cluster.nodes):
         node_path: problems.Path = (*cluster_path, "nodes", number)
         if not NAME.fullmatch(node.name):
-            yield (*node_path, "name"), f"{node.name!r} is no name", "use the name in the cluster's quorate.toml"
+            yield (*node_path, "name"), f"{node.name!r} is not a valid name", "use the name in the cluster's quorate.toml"
         if node.name in seen:
             yield (*node_path, "name"), f"{node.name} is there twice", "list each node once"
         seen.add(node.name)
         if not HASH.fullmatch(node.token_sha256):
             yield (
                 (*node_path, "token_sha256"),
-                "is no SHA-256 in 64 hexadecimal digits",
+                "is not a SHA-256 in 64 hexadecimal digits",
                 "make one with `quorate-witness token`",
             )
         elif node.token_sha256 in hashes:
@@ -136,12 +143,12 @@ def _validate_nodes(
 
 def _validate_power(power: Power, key_path: problems.Path) -> Iterator[toml_file.Finding]:
     if not is_name("stonith", power.agent):
-        yield (*key_path, "agent"), f"{power.agent!r} is no fence agent", "write its name, as fence_ipmilan"
+        yield (*key_path, "agent"), f"{power.agent!r} is not a fence agent", "write its name, as fence_ipmilan"
     if power.action not in ("off", "reboot"):
-        yield (*key_path, "action"), f"{power.action!r} takes no power away", "use off or reboot"
+        yield (*key_path, "action"), f"{power.action!r} does not cut the power", "use off or reboot"
     for name, value in power.parameters.items():
         if not re.fullmatch(r"[A-Za-z0-9_-]{1,64}", name) or name in ("action", "option"):
-            yield (*key_path, "parameters", name), "is no parameter that can be set here", "see the agent's own page"
+            yield (*key_path, "parameters", name), "is not a parameter that can be set here", "see the agent's own page"
         elif any(ord(character) < 32 for character in value) or len(value) > 4096:
             yield (*key_path, "parameters", name), "has a line break or is too long", "write it on one line"
 

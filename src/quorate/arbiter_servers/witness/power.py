@@ -1,8 +1,8 @@
-"""Run the fence agents on the witness's machine. Their parameters go to standard input, never to the command line.
+"""Runs the fence agents for the witness, the third party that powers off the losing partition of a split cluster.
 
-A node's devices are called one after the other, and all must confirm. To reboot a node with several power supplies, all
-are switched off before the first is switched on. The output of an agent is not passed on, because it may contain its
-secrets.
+Agent parameters go to standard input, never to the command line. A node's devices are called one after the other, and
+all must confirm. To reboot a node with several power supplies, all are switched off before the first is switched on.
+The output of an agent is not passed on, because it may contain its secrets.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from .config import Power, ServedNode, WitnessConfig
 SECRET_BYTES_MAX = 4096
 SETTINGS = AgentSettings(run_directory=Path("/run"))
 ACTIONS = ("off", "on", "reboot", "status", "monitor")
-STATUS_OFF = 2
+STATUS_OFF = 2  # the exit code of `status` if the machine is off
 
 
 class PowerError(Exception):
@@ -41,12 +41,12 @@ class PowerResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of an action on all fence devices of a node."""
 
     is_done: bool  # every device has confirmed
-    what: str  # a message that describes the result
+    what: str
     state: str = ""  # for `status`: "on", "off" or "unknown"
 
 
 class Switches:
-    """Runs the fence agents in this process. A confined witness uses a `Switchboard` instead."""
+    """Runs the fence agents in this process. A confined witness uses a `ForkedAgentRunner` instead."""
 
     async def act(self, cluster: str, node: ServedNode, action: str) -> PowerResult:
         return await act(node, action)
@@ -68,7 +68,7 @@ def parameters(power: Power) -> dict[str, str]:
 async def act(node: ServedNode, action: str, settings: AgentSettings | None = None) -> PowerResult:
     """Run an action on all fence devices of a node."""
     if not node.power:
-        return PowerResult(is_done=False, what=f"no power switch is configured for {node.name}")
+        return PowerResult(is_done=False, what=f"no fence device is configured for {node.name}")
     if action == "reboot" and len(node.power) > 1:
         off = await act(node, "off", settings)
         if off.is_done:  # powering on again is best effort
@@ -146,8 +146,8 @@ def problems(node: ServedNode, settings: AgentSettings | None = None) -> Mapping
     return errors
 
 
-# The switchboard is a fork of the witness that runs its fence agents, and that SELinux and AppArmor do not confine. It
-# has no network socket, and its own copy of the configuration. The witness can name only a node and an action, so it
+# The helper process is a fork of the witness that runs its fence agents, and that SELinux and AppArmor do not confine.
+# It has no network socket, and its own copy of the configuration. The witness can name only a node and an action, so it
 # cannot run an arbitrary program. The two processes exit together.
 
 
@@ -168,7 +168,7 @@ class _Response(msgspec.Struct, frozen=True):
 
 
 class Switchboard(Switches):
-    """The witness's connection to the switchboard process.
+    """The witness's connection to the helper process that runs the fence agents.
 
     Create it before any event loop, thread or socket exists, because it forks. Raises OSError.
     """

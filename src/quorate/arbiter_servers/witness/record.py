@@ -1,4 +1,5 @@
-"""The witness's audit log of grants and power cuts.
+"""The audit log of `quorate-witness`. It records which partition was allowed to continue (a grant), and which nodes
+were powered off.
 
 Each event is one JSON line, which is durable before the request is answered. The log rotates between two files.
 """

@@ -1,5 +1,7 @@
-"""The process of the witness. It serves the nodes and runs fence agents, and exits cleanly on a signal or a store
-failure.
+"""The process of `quorate-witness`, the third party that decides which partition of a split cluster continues.
+
+It serves the nodes and runs fence agents, and exits cleanly on a signal or a store failure. Its *grant* (the right to
+continue) is a lock of the lock service, whose code it reuses.
 """
 
 from __future__ import annotations
@@ -30,9 +32,9 @@ async def serve(
 ) -> int:
     """Serve until SIGTERM or SIGINT (exit status 0), or until a failure (1).
 
-    `on_started` receives the address and the port once the witness listens. With a `switchboard`, which runs the fence
-    agents in a separate process, the witness is confined. Raises `StoreError`, `OSError` and `tls.TlsError` if it
-    cannot start.
+    `on_started` receives the address and the port once the witness listens. With a `forked_runner`, which runs the
+    fence agents in a separate process, the witness is confined by SELinux or AppArmor. Raises `StoreError`, `OSError`
+    and `tls.TlsError` if it cannot start.
     """
     context = server_context(configuration.listen)
     locks = configuration.as_lock_service()
@@ -63,7 +65,7 @@ async def serve(
         if service.settling_ms():
             log_line(
                 "notice",
-                f"nothing new is granted for {service.settling_ms()} ms: grants from before the start may be out",
+                f"nothing new is granted for {service.settling_ms()} ms: grants from before the start may still be valid",
             )
         if on_started is not None:
             on_started(address, port)

@@ -1,1 +1,3 @@
-"""The door: its pages, and what it asks the courier about visitors."""
+"""Access to the web console: signing in and out, the links in alerts, and the authentication of users through the
+node's peer RPC service.
+"""

@@ -1,7 +1,8 @@
-"""The routes for the links in alerts, for an on-call operator who has no session.
+"""The web console's routes for the links in alerts, for an on-call operator who has no session.
 
-`/duty` opens the incident that an alert is about. `/answer` accepts the answer to an alert's question.
-`host.alerts.answering` decides what a request to `/answer` does, and this module shows the result as a console page.
+`/duty` opens the incident that an alert is about; a `Duty` says which node, resource and time that was. `/answer`
+accepts the answer to an alert's question. `host.alerts.answering` decides what a request to `/answer` does, and this
+module shows the result as a console page.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ _CLOCK_SKEW_SECONDS = 300  # by another node's clock, an incident may begin this
 
 
 def routes(entry: SessionGate, cluster: Cluster, manager: Path) -> list[BaseRoute]:
-    """Return the routes `/duty` and `/answer`. `manager` is the path of the manager's socket."""
+    """Return the routes `/duty` and `/answer`."""
 
     async def duty(request: Request) -> Response:
         link = request.query_params.get("t", "")

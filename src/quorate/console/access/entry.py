@@ -1,8 +1,9 @@
-"""Authenticates requests to the console, and provides the routes `/enter` (for a one-time link), `/leave` and the CA
-certificate.
+"""Authenticates requests to the web console, and provides the routes `/enter` (for a one-time link), `/leave` and the
+CA certificate.
 
 The credential that a browser or program sends is called a *proof*: a session cookie or a bearer token. It is passed to
-the node's peer RPC service, which identifies the user (`peer_requests/visitors`).
+the node's peer RPC service, which identifies the user (`peer_requests/visitors`). A *duty* session comes from the link
+in an alert, and is limited to one incident.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ from ..web.elements import element
 from ..web.guard import FORM_TYPE, Authentication, parse_form, read_form
 from ..web.page import button, localize, page
 
-# need no authentication
+# The paths that need no authentication.
 PUBLIC_PATHS = tuple(path.partition("{")[0] for path in CONSOLE.requests if CONSOLE.allows(Role.OTHER, path))
 PROGRAM_PATHS = ("/api/", "/metrics")  # the paths that programs request
 REMEDY = "quorate console open"
@@ -151,8 +152,8 @@ class SessionGate:
         return await self._call(visits.OnDuty(link=link), Duty)
 
     async def begin_duty(self, link: str, incident: str) -> str:
-        """Start a session as `enter` does, but limited to one incident. It coexists with any session that the browser
-        already has.
+        """Start a session as `redeem_link` does, but limited to one incident. It coexists with any session that the
+        browser already has.
         """
         return self._format_cookie(await self._call(visits.OnDuty(link=link, incident=incident), Entered), _ON_DUTY)
 
@@ -168,7 +169,7 @@ class SessionGate:
         return f"{self.cookie}{kind}={entered.cookie}; Path=/; Max-Age={entered.seconds}; HttpOnly; SameSite=Strict{secure}"
 
     async def _call(self, request: visits.Request, kind: type[T] = type(None)) -> T:  # type: ignore[assignment]
-        """Send a request to the peer RPC service, and return its reply as a `kind`. Raises Refused."""
+        """Send a request to the peer RPC service, and return its reply as a `reply_type`. Raises Refused."""
         try:
             answer = await self.ask(request)
         except ManagerUnavailable as silence:
@@ -208,9 +209,7 @@ def asking(connection: ManagerConnection) -> Callable[[visits.Request], Awaitabl
 
 
 def routes(entry: SessionGate, authority: Path) -> list[BaseRoute]:
-    """Return the routes to sign in, to sign out and to fetch the CA certificate. `authority` is its file, which may not
-    exist.
-    """
+    """Return the routes to sign in, to sign out and to fetch the CA certificate. `ca_file` may not exist."""
 
     async def show_enter_page(request: Request) -> Response:
         """Show a page with a button. Chat programs open links for previews, so only the button redeems the code."""

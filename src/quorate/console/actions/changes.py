@@ -1,9 +1,9 @@
-"""Staged configuration changes: uploaded through the console's API, previewed, and committed later.
+"""Staged configuration changes: uploaded through the web console's API, previewed, and committed later.
 
-A user uploads a complete configuration, which is stored as a patch against the current one. This module sets the limits
-on number, size and age (`KEPT_MAX`, `BYTES_MAX`, `KEPT_S`). When there is no room for another change, the user who
-takes up the most space loses their oldest one. A staged change is visible to the user who staged it and to users who
-may read the whole CIB.
+A user uploads a complete configuration, which is stored as a patch against the current one. Its *effects* are what the
+cluster would do because of it. This module sets the limits on number, size and age (`COUNT_MAX`, `BYTES_MAX`,
+`AGE_MAX_S`). When there is no room for another change, the user who takes up the most space loses their oldest one. A
+staged change is visible to the user who staged it and to users who may read the whole CIB.
 """
 
 from __future__ import annotations
@@ -122,7 +122,7 @@ class StagedStore:
             self._stop_persisting(str(error))
 
     def _stop_persisting(self, reason: str) -> None:
-        self._report_error(f"staged changes end with this console: {reason}")
+        self._report_error(f"staged changes will be lost when this console exits: {reason}")
         if self._fd >= 0:
             os.close(self._fd)
         self._fd = -1
@@ -239,7 +239,7 @@ class StagedChanges:
 def _size(*changes: StagedChange) -> int:
     """Return how many bytes the changes count toward `BYTES_MAX`.
 
-    Each counts for at least `BYTES_MAX // KEPT_MAX`, which also limits their number to `KEPT_MAX`.
+    Each counts for at least `BYTES_MAX // COUNT_MAX`, which also limits their number to `COUNT_MAX`.
     """
     return sum(max(BYTES_MAX // KEPT_MAX, len(change.patch) + sum(map(len, change.lines))) for change in changes)
 
@@ -260,7 +260,7 @@ def target_cib(current: Cib, xml: bytes) -> Cib:
     try:
         top = parse_fragment(xml)
     except CibError as error:
-        raise CommandFailed(ExitCode.DATAERR, f"This is no XML that a configuration can be: {error}") from None
+        raise CommandFailed(ExitCode.DATAERR, f"This is not valid XML for a configuration: {error}") from None
     configuration = top if top.tag == "configuration" else top.find("configuration") if top.tag == "cib" else None
     if configuration is None:
         raise CommandFailed(ExitCode.DATAERR, f"Give a <cib> or a <configuration>, not <{top.tag}>")
@@ -363,7 +363,7 @@ def _masked_texts(root: Element) -> list[str]:
 
 
 def _unmask(text: str, original: str, shown: str) -> str:
-    """Return `text` with its masks filled in from `original`. `shown` is the masked form of `original`."""
+    """Return `text` with its masks filled in from `original`. `masked` is the masked form of `original`."""
     if text == shown:
         return original
     count = shown.count(HIDDEN)

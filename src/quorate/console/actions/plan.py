@@ -1,4 +1,5 @@
-"""Planning of a console action: its predicted effects, and the requests to the manager that execute it.
+"""Plans an action of the web console (standby, move, fence and so on): its predicted effects, and the requests to the
+manager, the node's main daemon, that execute it.
 
 A configuration change is sent as one patch against the current configuration. The manager applies it atomically, or
 refuses it if the configuration has changed in the meantime.

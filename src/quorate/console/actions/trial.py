@@ -1,7 +1,8 @@
-"""Dry run of a console action against a copy of the CIB.
+"""Dry-runs an action of the web console (standby, move and so on) against a copy of the CIB, so that `plan` can preview
+it.
 
-Each action maps to a `crm` or `crm_resource` command, which runs in this process against a stand-in for the manager.
-The result is the changed CIB, the other requests that the command sent, and its warnings.
+Each action maps to a `crm` or `crm_resource` command, which runs in this process against a stand-in for the manager,
+the node's main daemon. The result is the changed CIB, the other requests that the command sent, and its warnings.
 """
 
 from __future__ import annotations
@@ -210,7 +211,7 @@ def try_command(command: Command, cib: Cib, reply: protocol.StatusReply, now: Lo
         _SEVERITY_PREFIX.sub("", line.removeprefix(f"{name}: ")) for line in err.getvalue().splitlines() if line.strip()
     )
     if code != 0:
-        raise CommandFailed(code, " ".join(messages) or f"`{' '.join(command)}` ended with {code}")
+        raise CommandFailed(code, " ".join(messages) or f"`{' '.join(command)}` exited with {code}")
     return TrialResult(cib=wire.cib, extra_requests=tuple(wire.extra_requests), warnings=messages)
 
 
@@ -230,7 +231,7 @@ class Difference(msgspec.Struct, frozen=True, kw_only=True):
 def difference_between(current: Cib, target: Cib, now: int, *, is_whole: bool) -> Difference:
     """Return the difference between two CIBs. Raises CommandFailed if the cluster would refuse the change.
 
-    `is_whole` means that ACLs hide nothing in them. Otherwise the change is not validated here: references to hidden
+    `is_complete` means that ACLs hide nothing in them. Otherwise the change is not validated here: references to hidden
     objects would look like errors, so only the complete CIB can decide.
     """
     patch = etree.fromstring(diff(current, target))

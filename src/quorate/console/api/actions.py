@@ -73,7 +73,7 @@ def _parse_action(call: ApiCall, kind: type[ConsoleAction], body: bytes, path_fi
     try:
         fields = decoded(_JSON, body) if body.strip() else {}
     except msgspec.DecodeError as error:
-        raise Refused(400, "no-json", f"The body is no JSON: {error}", rc=65) from None
+        raise Refused(400, "no-json", f"The body is not JSON: {error}", rc=65) from None
     if not isinstance(fields, dict):
         raise Refused(400, "no-object", "The body must be a JSON object, such as {}", rc=65)
     allowed_fields = body_fields(kind, path_field)
@@ -120,7 +120,7 @@ def wait_s(call: ApiCall) -> float:
     text = call.request.query_params.get("wait", "")
     wait_ms = parse_interval_ms(text, -1) if text else 0
     if wait_ms is None or not 0 <= wait_ms <= WAIT_SECONDS_MAX * 1000:
-        raise Refused(400, "bad-wait", f"wait={text} is no time up to {WAIT_SECONDS_MAX:g}s, such as 30s", rc=64)
+        raise Refused(400, "bad-wait", f"wait={text} is not a duration up to {WAIT_SECONDS_MAX:g}s, such as 30s", rc=64)
     return wait_ms / 1000
 
 

@@ -1,4 +1,6 @@
-"""The types of the API's endpoint table: an endpoint, and the argument and result of its handler."""
+"""The types of the endpoint table of the web console's REST API: an endpoint, and the argument and result of its
+handler.
+"""
 
 from __future__ import annotations
 

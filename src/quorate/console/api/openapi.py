@@ -1,4 +1,5 @@
-"""The OpenAPI 3.1 description of the API, generated from the endpoint table and the types of the values.
+"""Generates the OpenAPI 3.1 description of the web console's REST API from the endpoint table and the types of the
+values.
 
 A copy is kept in docs/reference/console-api.json (`make docs`). A test compares the two, because changes within v1 must
 be additions only.

@@ -1,4 +1,5 @@
-"""Read-only API endpoints: the cluster status and its parts, the configuration, and the event stream.
+"""The read-only endpoints of the web console's REST API: the cluster status and its parts, the configuration, and the
+event stream.
 
 All parts of the status come from one snapshot and carry its ETag.
 """
@@ -27,7 +28,7 @@ XML = "application/xml"
 
 
 def _status_handler(choose: Callable[[Status, ApiCall], object]) -> Handler:
-    """Return a handler that responds with the part of the status that `choose` selects."""
+    """Return a handler that responds with the part of the status that `select_part` selects."""
 
     async def handler(call: ApiCall) -> ApiResult:
         status = await call.cluster.status(call.principal)

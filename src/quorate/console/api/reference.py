@@ -1,5 +1,5 @@
-"""Generates the API's reference documentation: the OpenAPI description, and the table of which scope may use which
-route.
+"""Generates the reference documentation of the web console's REST API: the OpenAPI description, and the table of which
+scope (permission level of a token) may use which route.
 
 `python -m quorate.console.api.reference JSON PAGE` writes both (`make docs`). Tests check that they are up to date.
 """

@@ -1,8 +1,10 @@
-"""Executes console actions and staged changes on the live cluster.
+"""Executes the web console's actions and staged changes (uploaded configurations) on the live cluster.
 
 An action is planned against the current state, compared by ETag with the effects that the user previewed, and then
-submitted to the manager. This module decides what an ETag guarantees, and ensures that an idempotency key is used for
-only one action.
+submitted to the manager, the node's main daemon. This module decides what an ETag guarantees, and ensures that an
+idempotency key is used for only one action.
+
+A `proof` string is the user's credential, whereas a `Proof` is the result of a fault simulation.
 """
 
 from __future__ import annotations
@@ -248,7 +250,7 @@ class ActionService:
             raise Refused(
                 422,
                 "key-used",
-                "This Idempotency-Key was used for something else already: take a new one for each act",
+                "This Idempotency-Key was used for something else already: use a new one for each action",
                 rc=64,
             )
         if entry is None:

@@ -1,4 +1,4 @@
-"""The console's connection to the manager, shared by all users.
+"""The web console's connection to the manager (the node's main daemon), shared by all users.
 
 It passes through the peer RPC service, carries any number of concurrent requests, and receives a notification of each
 change in the cluster. It is opened on demand, and again after it breaks. When it breaks, pending requests fail with

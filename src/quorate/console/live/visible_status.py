@@ -1,8 +1,10 @@
-"""The cluster status as each console user may see it: what the manager returns for a query in that user's name.
+"""The cluster status as each user of the web console may see it: what the manager (the node's main daemon) returns for
+a query in that user's name.
 
 This module caches the status and decides which users share a cache. To predict the effects of an action for a user who
 is restricted by ACLs, the whole cluster is needed too; for that the console uses its own view, which has no secrets. A
-client that came through the signed link in an alert sees only that incident.
+client that came through the signed link in an alert sees only that incident. A `proof` is a user's credential: a
+session cookie or a token.
 """
 
 from __future__ import annotations
@@ -130,15 +132,15 @@ _SCOPES: tuple[Scope, ...] = ("read", "operate", "configure")
 
 
 class VisibleStatus(msgspec.Struct, frozen=True, kw_only=True):
-    """The complete status, and the status as one user sees it. For a user who may read everything, `seen` is the same
-    object as `whole`.
+    """The complete status, and the status as one user sees it. For a user who may read everything, `visible_status` is
+    the same object as `full_status`.
     """
 
     whole: StatusReply
     seen: StatusReply
     user: str
     groups: tuple[str, ...]
-    proof: str = ""
+    proof: str = ""  # The user's credential.
 
 
 class StatusViewer:
@@ -191,7 +193,7 @@ class StatusViewer:
     ) -> T:
         """Return the result of `compute` on the user's view, computed once for each version of the status.
 
-        Set `is_long` if `compute` runs the scheduler.
+        Set `runs_scheduler` if `compute` runs the scheduler.
         """
         cache = self._cache_of(principal, allow_alert_link=allow_alert_link)
         return await _read(

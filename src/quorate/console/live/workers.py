@@ -1,7 +1,8 @@
-"""Runs the console's slow computations in separate processes, so that one user's heavy request delays nobody else.
+"""Runs the web console's slow computations in separate processes, so that one user's heavy request delays nobody else.
 
-This module decides how many jobs run at once, in which order, and when a job is abandoned. A worker process exits when
-its job is done, when its time is up, or when the console exits.
+The jobs are plans of actions, checks of uploaded configurations, and *proofs* (simulations of every single fault). This
+module decides how many jobs run at once, in which order, and when a job is abandoned. A worker process exits when its
+job is done, when its time is up, or when the console exits.
 """
 
 from __future__ import annotations
@@ -255,7 +256,7 @@ async def _compute_proof(task: Task) -> ProofResult:
     try:
         output, _ = await process.communicate(pickle.dumps(task))
         if process.returncode:
-            raise OSError(f"the process ended with {process.returncode}")
+            raise OSError(f"the process exited with {process.returncode}")
         return decode_json(output, ProofResult)
     finally:
         try:

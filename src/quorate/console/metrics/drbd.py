@@ -1,4 +1,6 @@
-"""DRBD metrics, from the output of `drbdsetup status --json` on this node or from /proc/drbd."""
+"""The DRBD metrics of the console's `/metrics` endpoint, from the output of `drbdsetup status --json` on this node or
+from /proc/drbd.
+"""
 
 from __future__ import annotations
 
@@ -94,7 +96,7 @@ def _family(name: str, text: str, labels: tuple[str, ...]) -> Family:
     return Family(name=f"ha_cluster_drbd_{name}", text=text, labels=labels)
 
 
-DEVICE = {
+DEVICE = {  # The metric family of each `DrbdDevice` field.
     "written": _family("written", "KiB written to the volume", _VOLUME),
     "read": _family("read", "KiB read from the volume", _VOLUME),
     "al_writes": _family("al_writes", "Writes to the activity log", _VOLUME),
@@ -168,6 +170,7 @@ def drbd8_resources(root: Path = Path("/")) -> tuple[DrbdResource, ...] | None:
     if not text.startswith("version: 8"):
         return None
     names = _names(root)
+    # resource name -> (role, devices, peer devices, peer role)
     by_name: dict[str, tuple[str, list[DrbdDevice], list[PeerDevice], str]] = {}
     for match in _DEVICE.finditer(text):
         minor, fields = int(match[1]), dict(_PAIR.findall(match[2]))
@@ -211,7 +214,7 @@ def _device(volume: int, state: str, fields: Mapping[str, str]) -> DrbdDevice:
 
 
 def _peer_device(volume: int, state: str, fields: Mapping[str, str], size: int) -> PeerDevice:
-    """Return the state of a volume on the peer. `size` and the out-of-sync amount are in KiB."""
+    """Return the state of a volume on the peer."""
     out_of_sync = _number(fields, "oos")
     in_sync = 100.0 * max(0, size - out_of_sync) / size if size else 100.0 * (not out_of_sync)
     return PeerDevice(

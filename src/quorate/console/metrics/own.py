@@ -1,6 +1,8 @@
-"""The `quorate_*` metrics, which ha_cluster_exporter does not have.
+"""The `quorate_*` metrics of the console's `/metrics` endpoint, which ha_cluster_exporter does not have.
 
-Every sample has a `cluster` label, so that alert rules can join the samples of different nodes.
+Every sample has a `cluster` label, so that alert rules can join the samples of different nodes. An *arbiter* is a third
+party that helps to decide quorum, the *store* is the two-node key-value store, and a *storage set* is a RAID array on
+disks that two controllers share. The *verdict* is the ranked summary of the cluster's state.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Node and resource metrics, from the CIB as `crm_mon` interprets it.
+"""The node and resource metrics of the console's `/metrics` endpoint, from the CIB as `crm_mon` interprets it.
 
 Source: the documentation of ha_cluster_exporter, which takes its values from the XML output of `crm_mon`. Here the
 members of bundles and of cloned groups have samples too.

@@ -1,4 +1,8 @@
-"""Builds the text that Prometheus scrapes. The functions are pure: the same input gives the same text."""
+"""Builds the text that Prometheus scrapes from the console's `/metrics` endpoint, out of the data that `routes` has
+collected.
+
+The functions are pure: the same input gives the same text.
+"""
 
 from __future__ import annotations
 

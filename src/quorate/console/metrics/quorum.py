@@ -1,5 +1,7 @@
-"""Metrics of votes and rings under Corosync's names (whichever engine carries the heartbeats), and of quorum disks
-under SBD's names.
+"""Metrics of votes and rings under Corosync's names, and of quorum disks under SBD's names, for the console's
+`/metrics` endpoint.
+
+The names are the same whether Corosync or quorate's own engine carries the heartbeats.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""The route GET /metrics.
+"""The web console's route GET /metrics, for Prometheus.
 
-It always responds with whatever is available. A manager that is down, or a collector that fails, is reported as a
-metric and not as an HTTP error.
+It always responds with whatever is available. A manager (the node's main daemon) that is down, or a collector that
+fails, is reported as a metric and not as an HTTP error.
 """
 
 from __future__ import annotations
@@ -43,6 +43,7 @@ def routes(cluster: Cluster, settings: Settings) -> list[BaseRoute]:
 
 
 class _Metrics:
+    """Collects the metrics, and caches the page for `CACHE_NS`."""
     def __init__(self, cluster: Cluster, settings: Settings) -> None:
         self._cluster = cluster
         self._settings = settings  # This process may lack permission to read the file.

@@ -1,4 +1,5 @@
-"""The confirmation pages for actions (standby, move, fence and so on) and for staged changes.
+"""The web console's confirmation pages for actions (standby, move, fence and so on) and for staged changes (uploaded
+configurations that are not committed yet).
 
 A page shows the predicted effects. Submitting its form either has exactly those effects or does nothing.
 """

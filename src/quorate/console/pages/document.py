@@ -1,7 +1,7 @@
-"""The layout that all pages share, and small building blocks such as sections, rows and buttons.
+"""The layout that all pages of the web console share, and small building blocks such as sections, rows and buttons.
 
 The layout consists of the HTML head, a banner for when the page is out of date, the cluster's name, and the node and
-time of the status.
+time of the status. Functions that are named after a page element return that element.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
-"""The static files: style sheet, scripts and icon. Their URLs change with their content, so a browser may cache them
-forever.
+"""The web console's static files: style sheet, scripts and icon. Their URLs change with their content, so a browser may
+cache them forever.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""The page of an incident: its start and end, a drawn timeline, and the list of its events."""
+"""The web console's page of an incident (a failure and the cluster's response): its start and end, a drawn timeline,
+and the list of its events.
+
+In a `TimeLine`, a `Mark` is one event, and a `Bar` is a period in which a service ran on a node.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Localization of the pages: messages, times and durations in the browser's language."""
+"""Localizes the web console's pages: messages, times and durations in the browser's language.
+
+A message (`Sentence`) is a code with fields, which a table for each language turns into text.
+"""
 
 from __future__ import annotations
 

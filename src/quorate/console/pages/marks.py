@@ -1,5 +1,7 @@
-"""Status indicators for resources, nodes and arbiters: an icon (a `Mark`) and a short label. Each icon has a distinct
-shape.
+"""The web console's status indicators for resources, nodes and arbiters (third parties that help to decide quorum): an
+icon and a short label.
+
+A `Mark` is the name of an icon. Each icon has a distinct shape.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The page of a node: its state, links and services, and the actions that are available for it."""
+"""The web console's page of a node: its state, links and services, and the actions that are available for it."""
 
 from __future__ import annotations
 

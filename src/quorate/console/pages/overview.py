@@ -1,5 +1,8 @@
-"""The console's front page: the cluster's state in one sentence, any open questions, and then the services, nodes and
-arbiters.
+"""The web console's front page: the cluster's state in one sentence (the *verdict*), any open questions, and then the
+services, nodes and arbiters.
+
+A *question* is a decision that only an operator can make, such as whether a lost node is off. An *arbiter* is a third
+party that helps to decide quorum.
 """
 
 from __future__ import annotations

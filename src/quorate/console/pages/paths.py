@@ -1,4 +1,7 @@
-"""Builds the URL paths of the console's pages."""
+"""Builds the URL paths of the web console's pages. Each function returns the path of the page that it is named after.
+
+A *change* is a staged configuration change, and a *proof* is a simulation of every single fault.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""The page of a proof (a simulation of every single fault). It lists what each fault would cause, the worst first."""
+"""The web console's page of a proof (a simulation of every single fault). It lists what each fault would cause, the
+worst first.
+
+A fault's *verdict* is its outcome. For a staged configuration change, each fault is also marked as better or worse than
+before.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,8 @@
-"""The page of a resource: its state and the reasons for it, where else it could run, its failures, and the available
-actions.
+"""The web console's page of a resource: its state and the reasons for it, where else it could run, its failures, and
+the available actions.
+
+`Why` is the scheduler's explanation of the placement, with a *verdict* for each node: chosen, possible, forbidden or
+unavailable.
 """
 
 from __future__ import annotations

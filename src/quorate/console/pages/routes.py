@@ -1,4 +1,8 @@
-"""The routes of the console's pages, and their request handlers."""
+"""The routes of the web console's HTML pages, and their request handlers.
+
+A *change* is an uploaded configuration that is not committed yet, and a *proof* is a simulation of every single fault.
+`Done` is the result of an executed action.
+"""
 
 from __future__ import annotations
 

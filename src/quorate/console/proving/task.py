@@ -25,7 +25,7 @@ class ProofResult(msgspec.Struct, frozen=True, kw_only=True):
     faults: tuple[Fault, ...] = ()
     not_simulated: tuple[str, ...] = ()
     powerless: tuple[str, ...] = ()  # One sentence for each reason why fence devices cannot work.
-    is_maintained: bool = False
+    is_maintained: bool = False  # The cluster is in maintenance mode, and was simulated as if it were not.
     problem: str = ""  # Why nothing could be proved.
     said_problem: Said | None = None  # `problem` as a localized message.
 

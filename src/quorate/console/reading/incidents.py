@@ -1,8 +1,9 @@
-"""Recent incidents for the console, with their timelines and open questions.
+"""Recent incidents for the web console, with their timelines and open questions.
 
-The incidents are reconstructed by `tools/history/incidents` from what the cluster remembers. This module assigns their
-ids. An id is built from names and the node's boot id, so it is the same on every node and an alert can refer to it. An
-incident in which two nodes were lost therefore has two ids, each of which describes one node.
+An incident is a failure and everything that followed from it, and a `Fact` is one of its events. The incidents are
+reconstructed by `tools/history/incidents` from what the cluster remembers. This module assigns their ids. An id is
+built from names and the node's boot id, so it is the same on every node and an alert can refer to it. An incident in
+which two nodes were lost therefore has two ids, each of which describes one node.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
-"""Builds the console's values for resources: their states, locations and failures, and the explanation of their
+"""Builds the web console's values for resources: their states, locations and failures, and the explanation of their
 placement.
 
-The state of a resource comes from `quorate.core.doctor.resource_state`.
+`Known` is the scheduler's resource type, and `Resource` is the console's. The state of a resource comes from
+`quorate.core.doctor.resource_state`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Builds the console's `Status` value from one snapshot, including the verdict, nodes, links and arbiters."""
+"""Builds the web console's `Status` value from one snapshot, including the verdict, nodes, links and arbiters.
+
+The *verdict* is the ranked summary of the cluster's state, and each `Point` is one item of it. An *arbiter* is a third
+party that helps to decide quorum. The *manager* is the node's main daemon, whose reply the snapshot holds.
+"""
 
 from __future__ import annotations
 
@@ -115,7 +119,7 @@ _BY_MANAGER = ("no-quorum", "stands-still", "warned")
 _OWN = "cluster."
 # Where an operator must decide, showing the command for only one of the two answers does not help.
 _ANSWER = "quorate takeover"
-_EQUIVALENT_CODES = {
+_EQUIVALENT_CODES = {  # For a message of the manager: the code of the verdict point that says the same.
     "manager.thin-quorum": "cluster.next-quorum",
     "manager.being-fenced": "cluster.down-fencing",
     "manager.quorum-ignored": "cluster.quorum-ignored",

@@ -1,5 +1,7 @@
-"""Builds the console's `Text` values from localized messages and from plain strings, masking secrets where an agent may
-be quoted.
+"""Builds the web console's `Text` values from localized messages and from plain strings, masking secrets where a
+resource agent may be quoted.
+
+A message (`Sentence`) is a code with fields, which a table for each language turns into text.
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""Builds HTML and SVG as element trees. Nothing here parses markup, so a string can only ever become text."""
+"""Builds the web console's HTML and SVG as element trees. Nothing here parses markup, so a string can only ever become
+text.
+"""
 
 from __future__ import annotations
 

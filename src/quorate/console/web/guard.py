@@ -1,5 +1,5 @@
-"""The middleware in front of all console routes. It checks the Host header, authenticates, limits rates and sizes, and
-prevents CSRF.
+"""The middleware in front of all routes of the web console. It checks the Host header, authenticates, limits rates and
+sizes, and prevents CSRF.
 
 Each client gets 10 requests per second, with bursts, and 16 event streams. A client is a session, a token, a link that
 the cluster has signed, or the address of an anonymous sender. Anonymous senders therefore compete only with each other,
@@ -219,7 +219,7 @@ class Guard:
 
     def _check_size(self, size: int, limit: int, user: str) -> None:
         if size > limit:
-            raise Refused(413, "too-large", f"The request is too large: at most {limit // 1024} KiB are taken.")
+            raise Refused(413, "too-large", f"The request is too large: at most {limit // 1024} KiB are accepted.")
         if size > SMALL_BODY_BYTES and (
             self._body_bytes[user] > BODIES_BYTES_MAX // 4 or self._body_bytes.total() > BODIES_BYTES_MAX
         ):

@@ -1,4 +1,5 @@
-"""Minimal pages for logging in and for errors, in the user's language, and error responses for the API.
+"""The web console's minimal pages for logging in and for errors, in the user's language, and error responses for the
+API.
 
 Such a page has a sentence and a button. It is built as an element tree, so text cannot inject HTML.
 """

@@ -1,7 +1,8 @@
 """Checks a CIB change on the node that receives it, before any XPath search runs or anything is sent to other nodes.
 
-Permissions are checked first. A user without any write permission is rejected at once, and the change of any other
-restricted user (one to whom ACLs apply) is tried on a copy.
+The manager (the node's main daemon) calls this before it appends the change to the replicated log, and the web console
+calls it for previews. Permissions are checked first. A user without any write permission is rejected at once, and the
+change of any other restricted user (one to whom ACLs apply) is tried on a copy.
 
 An XPath is then resolved here, and the log entry names the matches by id (`model/cib/paths`), so that no node has to
 search when it applies the entry. Searches that may be slow are not run in this process, because the node's services
@@ -308,18 +309,13 @@ def dry_run(
     return after, [report for report in outcome.reports if report.code in (CODE, CROWDED)]
 
 
-# Limits on write permissions in the status section.
-# An ACL cannot allow deletion alone. So, as in Pacemaker, a user who may clean up a resource (`crm_resource --cleanup`)
-# has permission to
-# write its history and fail counts. But by writing a history, an attribute such as `terminate`, or a promotion score,
-# that user could have
-# unconfigured programs started and stopped, and nodes fenced. The permission was not given for that.
-# In the status section, restricted users may therefore only delete whole histories and failures, set attributes that a
-# permission names
-# explicitly, and write tickets. A user who may write the resources section can run any program as root anyway, and is
-# not limited.
-# This is checked on the node that receives the change, and not again when the log is applied. Pacemaker has no such
-# limits
+# Limits on write permissions in the status section. An ACL cannot allow deletion alone. So, as in Pacemaker, a user who
+# may clean up a resource (`crm_resource --cleanup`) has permission to write its history and fail counts. But by writing
+# a history, an attribute such as `terminate`, or a promotion score, that user could have unconfigured programs started
+# and stopped, and nodes fenced. The permission was not given for that. In the status section, restricted users may
+# therefore only delete whole histories and failures, set attributes that a permission names explicitly, and write
+# tickets. A user who may write the resources section can run any program as root anyway, and is not limited. This is
+# checked on the node that receives the change, and not again when the log is applied. Pacemaker has no such limits
 # (docs/decisions/0290).
 
 # Attributes that make the cluster fence or shut down a node. There are dedicated requests for that.

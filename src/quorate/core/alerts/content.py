@@ -1,9 +1,10 @@
-"""The content of alerts for operations, fencing and reports of the manager.
+"""The content of alerts for operations, fencing and reports of the manager (the node's main daemon). A *report* is a
+log message with a code and fields.
 
 This module defines the values that an alert agent sees, worded as in Pacemaker (`CRM_alert_*`, without the prefix), and
-which reports become alerts of quorate's own kinds (`REPORTS`). It also suppresses alerts for the short outage of an
-engine reload (`PlannedOutages`). `machine` decides whether an event is new. A "subject" is something whose last
-reported state is remembered, such as a link or a resource on a node.
+which reports become alerts of quorate's own kinds (`RULES_BY_CODE`). It also suppresses alerts for the short outage
+when the *engine*, the membership and messaging process, is reloaded (`PlannedOutages`). `machine` decides whether an
+event is new. A *subject* is something whose last reported state is remembered, such as a link or a resource on a node.
 
 Source: calls of alert agents recorded on a Pacemaker 2.1.5 cluster; Pacemaker Administration, "Alert Agents".
 """
@@ -23,8 +24,8 @@ from quorate.model.engine.group import ENGINE_ENDED
 from quorate.model.ids import SECOND
 from quorate.model.patterns import lazy_pattern
 
-CANCELLED, COMPLETE = 1, 0
-RC_REFUSED = 99
+CANCELLED, COMPLETE = 1, 0  # Pacemaker's execution statuses (`op-status`)
+RC_REFUSED = 99  # the exit code of an operation that was refused and never ran
 _RC_TEXTS = {
     0: "ok",
     1: "error",
@@ -143,6 +144,7 @@ class AlertRule(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class _Fields(dict[str, str]):
+    """Report fields for `format_map`, in which a missing field is empty."""
     def __missing__(self, key: str) -> str:
         return ""
 

@@ -1,18 +1,22 @@
 """The alerts of one node: detect the events that are new, and queue each of them once for its recipients.
 
+`Alerts` is a part of the manager, the node's main state machine, and returns effects that the *driver* (the I/O layer)
+executes. A *report* is a log message with a code and fields, and a `Situation` is the node's current view of
+membership, DC and quorum.
+
 The work is divided among the nodes as in Pacemaker. Every node sends alerts for membership changes and for fencing. The
 executing node sends the alert for an operation's result, and the node on which an attribute was set sends the alert for
 it. The DC of each partition sends alerts about the cluster as a whole. Each node sends alerts about what it observes
 itself (links, its own configuration).
 
 A restart of the manager neither loses an event nor repeats an old one. Anything that can be derived again (members,
-links, quorum, fencing) is a "subject", such as `node:NAME`. The last reported state of each subject is stored, and an
-alert is sent only when the state differs from it. An operation's result is stored before it is submitted to the
-replicated log. The driver writes records in the order of the effects, so each is written before anything that follows
-it. Alerts that were queued in an earlier boot of the machine are still sent within their `quorate-max-age`, but say
-nothing about the current state.
+links, quorum, fencing) is a *subject*, such as `node:NAME`; `owed:NAME` is a node that still has to be fenced. The last
+reported state of each subject is stored in a journal, and an alert is sent only when the state differs from it. An
+operation's result is stored before it is submitted to the replicated log. The driver writes records in the order of the
+effects, so each is written before anything that follows it. Alerts that were queued in an earlier boot of the machine
+are still sent within their `quorate-max-age`, but say nothing about the current state.
 
-A "lane" is the queue of one recipient of one alert, identified by (alert id, recipient id).
+A *lane* is the queue of one recipient of one alert, identified by (alert id, recipient id).
 
 Bounds: `SUBJECTS_MAX` subjects, and the bounds of the queue. Nothing is stored while no alert is configured.
 """
@@ -80,20 +84,23 @@ class Alerts(ManagerPart):
         self._questions = Questions(self._enqueue_question, self._store_record)
         self._last_reported: OrderedDict[str, str] = OrderedDict()  # the last reported state, by subject
         self._reported_at: dict[str, int] = {}
+        # recent operation results, so that none is reported twice
         self._seen: OrderedDict[tuple[str, str, int, int, int], None] = OrderedDict()
-        self._planned = PlannedOutages(node)
+        self._planned = PlannedOutages(node)  # outages of an engine reload, whose alerts are held back
         self._view: group.View | None = None
         # last seen values, tracked while an alert selects them
         self._attributes: dict[tuple[str, str], str] = {}
-        self._sequence = 0
-        self._records = 0
+        self._sequence = 0  # the sequence number of the last alert event
+        self._records = 0  # the number of journal records since the last compaction
         self._boot_id = ""
-        self._last_wall = 0  # of the newest record that an earlier manager stored in this boot
+        # the wall-clock time of the newest record that an earlier manager stored in this boot
+        self._last_wall = 0
         self._is_first_sync = True
         self._situation: ev.Situation | None = None
         self._alerts: tuple[model.Alert, ...] = ()
+        # (configuration change count, wall-clock second) at which `_alerts` was read
         self._read_at: tuple[int, int] = (-1, -1)
-        self._cib_read: Cib | None = None
+        self._cib_read: Cib | None = None  # the CIB from which `_alerts` was read
         self._has_journal = False  # whether any record is stored on disk
         self._now = self._wall = 0
         self._zone = UTC
@@ -184,7 +191,7 @@ class Alerts(ManagerPart):
     def on_report(
         self, report: fx.Report, situation: ev.Situation, now: int, wall: int, state: ReplicatedState
     ) -> list[fx.Effect]:
-        """Send an alert for a report of the manager, if `REPORTS` has a rule for it."""
+        """Send an alert for a report of the manager, if `RULES_BY_CODE` has a rule for it."""
         rule = REPORTS.get(report.code)
         if rule is None or (rule.dc_only and situation.dc != self._node):
             return []
@@ -312,7 +319,7 @@ class Alerts(ManagerPart):
         return self._new_event("alerts", {"node": self._node, "task": "dropped", "desc": desc})
 
     def _lanes(self, kind: str, attribute: str = "", *, skip_asked: bool = False) -> list[tuple[str, str]]:
-        """Return the lanes that receive this kind of alert. With `skip_asked`, leave out the recipients who get a
+        """Return the lanes that receive this kind of alert. With `skip_questioned`, leave out the recipients who get a
         question instead.
         """
         return [

@@ -1,4 +1,5 @@
-"""The queue of alerts, with one "lane" for each recipient of each alert.
+"""The queue of alerts, with one *lane* for each recipient of each alert. `machine` puts events into it, and it starts
+the alert agents.
 
 Within a lane, events are sent one at a time in the order in which they happened, except that a question to an operator
 goes ahead of the other waiting events. Lanes run in parallel, with at most `RUNNING_MAX` agents at once.
@@ -7,9 +8,9 @@ An agent that exits with code 75 (EX_TEMPFAIL in sysexits.h) is called again aft
 to a minute, and the lane waits meanwhile. As in Pacemaker, any other exit code or a timeout ends the call: an agent
 that hangs may have delivered the alert already, and retries would deliver it again and again.
 
-Bounds: at most `LANE_MAX` events wait in a lane. Beyond that, the oldest are dropped first and questions last. An event
-older than the recipient's `quorate-max-age` is dropped too. As soon as the lane moves again, an event of kind "alerts"
-reports how many were dropped.
+Bounds: at most `LANE_EVENTS_MAX` events wait in a lane. Beyond that, the oldest are dropped first and questions last.
+An event older than the recipient's `quorate-max-age` is dropped too. As soon as the lane moves again, an event of kind
+"alerts" reports how many were dropped.
 """
 
 from __future__ import annotations
@@ -39,9 +40,9 @@ class Lane(msgspec.Struct):
     recipient: str
     waiting: deque[int] = msgspec.field(default_factory=deque)  # sequence numbers; the first may be running
     running: str = ""  # key of the running agent call, or ""
-    not_before: int = 0
-    failures: int = 0
-    dropped: int = 0
+    not_before: int = 0  # the earliest time of the next retry, in ns
+    failures: int = 0  # consecutive calls that asked for a retry
+    dropped: int = 0  # dropped events that have not been reported yet
 
     @property
     def key(self) -> tuple[str, str]:
@@ -77,8 +78,8 @@ class Queue:
         )
 
     def put(self, event: model.AlertEvent, lanes: Sequence[tuple[str, str]], *, keep: bool = True) -> None:
-        """Add an event to each of the lanes. Store it on disk if `keep` is true, which it is not for an event read from
-        disk.
+        """Add an event to each of the lanes. Store it on disk if `persist` is true, which it is not for an event read
+        from disk.
         """
         if not lanes:
             return

@@ -1,7 +1,7 @@
 """This node's state for each arbiter: its verdicts, the request in flight, and which members may still count its grant.
 
-An arbiter is a third party that either votes, by granting a lease to one partition, or may veto.
-`core/arbitration/machine` updates this state.
+An arbiter is a third party that either votes, by granting a lease to one partition, or may veto. Its answer is a
+*verdict*, and the node that has the grant is the *holder*. `core/arbitration/machine` updates this state.
 
 A *view* is an agreed membership. A configuration's version consists of its *lineage* and *epoch*; an arbiter records
 them and rejects requests with older ones.
@@ -47,7 +47,7 @@ class ArbiterState(msgspec.Struct):
     arbiter: Arbiter
     # This view's logged verdicts, by holder. For a voting arbiter, only the last one.
     words: dict[str, LoggedVerdict] = msgspec.field(default_factory=dict)
-    # The verdict in effect for the partition: the one in `words` that expires last.
+    # The verdict in effect for the partition: the one in `verdicts_by_holder` that expires last.
     heard: LoggedVerdict | None = None
     next_at: int = 0  # When the next request is due.
     open: PendingQuestion | None = None  # The request in flight.
@@ -55,7 +55,8 @@ class ArbiterState(msgspec.Struct):
     is_holder: bool = False  # The arbiter may have this node recorded as the holder.
     told: tuple[str, ...] = ()  # The other members of this view that count this node's grant.
     told_until: int = 0  # From this time on, by the local clock, none of them counts it.
-    # Until then a lost member may still count it; it notices the loss at most one token timeout later.
+    # Until this time a lost member may still count the grant. That member notices the loss at most one token timeout
+    # later.
     lost_until: int = 0
     taken_back_at: int = 0  # The index in this view's log of the entry that withdrew the grant; 0 if none.
     unreleased: int = -1  # The epoch of a release request that was not answered; -1 if none.

@@ -13,7 +13,7 @@ class Continuity:
 
     def __init__(self) -> None:
         self.exclusive_until: int | None = None  # BOOTTIME ns; None if this node has never had quorum.
-        self.view_began = 0
+        self.view_began = 0  # When the current view (membership) began, in BOOTTIME ns.
         self._by_nodes = False  # The partition has quorum from the nodes' votes alone.
 
     def note_quorum(self, now: int, *, by_nodes: bool = False, leases_until: int = 0) -> None:

@@ -2,7 +2,7 @@
 lease.
 
 As in SBD, each node has a slot that only it writes, and a mailbox into which other nodes write a poison pill
-(`Letter`).
+(`PoisonPill`).
 
 This module decides when the node writes its slot and reads all slots, how it reacts to a poison pill, whether it counts
 as healthy, and what it logs about its peers. The lease is in `disk_lease` and the on-disk format in `disk_format`. The
@@ -51,14 +51,15 @@ class Setup(msgspec.Struct, frozen=True, kw_only=True):
     arbiter: str
     header: Header
     slot: int
-    boot: bytes
+    boot: bytes  # The digest of this node's boot id.
     names: tuple[str, ...]  # The node name for each slot; "" for a free slot.
     interval_ms: int
     timeout_ms: int  # The deadline for replying to an arbiter request.
     watch_ms: int  # The node is healthy for this long after reading its mailbox.
     drift_ppm: int
     watchdog_ms: int = 0  # Published in the slot while the watchdog is armed.
-    # Likewise: the longest time from a poison pill until this node is off (see `disk_timing`).
+    # The longest time from a poison pill until this node is off (see `disk_timing`). Also published only while the
+    # watchdog is armed.
     death_ms: int = 0
     end_ms: int = 0  # How long this node may take to self-fence.
 
@@ -184,22 +185,23 @@ class DiskNode:
         )
         self._peers = [_Peer() for _ in self._names]
         self._manager_status = ManagerStatus()
-        self._key = 0
+        self._key = 0  # The number of the latest I/O operation.
         self._in_flight: Write | Read | None = None
         # The record that was just written and has not been verified by a read yet.
         self._written: Record | None = None
+        # Which of the slot's two copies was last verified. The next write goes to the other.
         self._good_copy = 0
         self._has_read_own_slot = (
             False  # The slot is read before it is written, so that no Paxos promise in it is lost.
         )
         self._issued_at = 0
         self._beat_at = 0
-        self._beat_at_once = False
+        self._beat_at_once = False  # Start the next heartbeat without waiting for its timer.
         self._client: int | None = None
         self._reply_deadline = 0
         self._wait_reason: Said = ""
-        self._read_at: int | None = None
-        self._halt_reason: Said = ""
+        self._read_at: int | None = None  # When the last successful read of the mailbox was issued.
+        self._halt_reason: Said = ""  # Why this node has stopped writing for good; empty if it has not.
         self._io_error: Said = ""
         self._mailbox_fault: Said = ""
         self._pill: Letter | None = None

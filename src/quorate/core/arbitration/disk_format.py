@@ -59,7 +59,7 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def text(self) -> str:
-        """The message `what` in English."""
+        """The message `problem` in English."""
         return in_words(self.what)
 
 
@@ -127,7 +127,7 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
     tried: int = 0  # The highest ballot number that this node has begun.
     accepted: int = 0  # The ballot number under which `value` was accepted; 0 if none.
     value: Value = NOBODY
-    given_up: bool = True  # The ballot `tried` is abandoned.
+    given_up: bool = True  # The ballot `ballot` is abandoned.
 
 
 class Letter(msgspec.Struct, frozen=True, kw_only=True):
@@ -280,8 +280,8 @@ def read_header(data: bytes, cluster: str, keys: Sequence[bytes], size: int) -> 
 
 
 def read_again(data: bytes, known: Header) -> Header | None:
-    """Decode the header of a disk that was open before as `known`, including slots added since. Return None if this is
-    no longer that disk.
+    """Decode the header of a disk whose header was `previous` when it was last open, including slots added since.
+    Return None if this is no longer that disk.
     """
     offsets = [header_at(known.block_bytes, copy) for copy in (0, 1)]
     copies = [

@@ -5,7 +5,7 @@ The calculations are pure functions, used by `quorate disk check` and `quorate d
 
 * how long after a poison pill a node is certainly off (`death_ms`);
 * how long a fence agent waits if the pill is not acknowledged (`pill_wait_ms`);
-* how long it takes to reset a node whose manager hangs (`node_end_ms`);
+* how long it takes to reset a node whose manager (main cluster process) hangs (`hang_reset_ms`);
 * which combinations of timeouts are invalid or unwise, each with a message and a remedy.
 
 A node that can read its mailbox self-fences at once. A node that cannot stays healthy for `watch_ms` after its last
@@ -29,7 +29,8 @@ from quorate.model.words import in_words
 INTERVAL_MS = 500  # The time between two disk heartbeats.
 WATCH_MS = 3_000  # A mailbox counts as monitored if it was read within this time.
 STAMP_MS = 250  # How often the disk process and the manager update their liveness timestamps.
-STALE_MS = 1_500  # The watchdog feeder treats an older timestamp of the disk process as stale.
+# The watchdog feeder (the process that feeds the watchdog) treats an older timestamp of the disk process as stale.
+STALE_MS = 1_500
 # The time from the loss of a peer until there is a view without it and the manager has reported that.
 VIEW_MS = 3_000
 WATCHDOG_MS_MIN = 2_000
@@ -107,9 +108,9 @@ def node_end_ms(manager_stall_ms: int, watchdog_ms: int) -> int:
 class TimingProblem(msgspec.Struct, frozen=True, kw_only=True):
     """A combination of timeouts that is invalid or unwise."""
 
-    what: Sentence  # The problem.
+    what: Sentence
     remedy: Sentence
-    said: Sentence  # The full message, made of `what` and `remedy`.
+    said: Sentence  # The full message, made of `problem` and `remedy`.
 
 
 def _timing_problem(problem: Sentence, remedy: Sentence, template: str = "flaws.and-remedy") -> TimingProblem:
@@ -159,21 +160,19 @@ def problems(times: Times) -> tuple[TimingProblem, ...]:
     return tuple(results)
 
 
-# Eviction is fencing by poison pill. The sender concludes that the target is off from one of these observations:
-# * The target acknowledges the pill, and its slot then stays unchanged for longer than self-fencing may take.
-# * Another boot than the targeted one writes the slot, so the targeted boot is over. The cluster names the targeted
-#   boot. If it does not,
-#   the boot in the slot is targeted, and the conclusion is valid only if that boot has written since.
-# * The target is silent for as long as it says its watchdog needs (`death_ms`, extended by the clock drift), and the
-#   pill is in its
-#   mailbox all that time. Silence proves nothing about a node whose watchdog is not armed.
-# Anything else is inconclusive, and the fencing eventually fails.
+# Eviction is fencing by poison pill. The sender concludes that the target is off in three cases. (1) The target
+# acknowledges the pill, and its slot then stays unchanged for longer than self-fencing may take. (2) A boot other than
+# the targeted one writes the slot, so the targeted boot is over. The cluster names the targeted boot; if it does not,
+# the boot in the slot is targeted, and the conclusion is valid only if that boot has written since. (3) The target is
+# silent for as long as it says its watchdog needs (`death_ms`, extended by the clock drift), and the pill is in its
+# mailbox all that time. Silence proves nothing about a node whose watchdog is not armed. Anything else is inconclusive,
+# and the fencing eventually fails.
 
 NO_WATCHDOG_WAIT_MS = 10_000  # How long to wait for an acknowledgement when silence proves nothing.
 
 
 class EvictionResult(msgspec.Struct, frozen=True, kw_only=True):
-    """The outcome of an eviction: whether the target is off, and a message (`said`) that gives the reason."""
+    """The outcome of an eviction: whether the target is off, and a message that gives the reason."""
 
     off: bool
     said: Sentence
@@ -187,8 +186,8 @@ class EvictionResult(msgspec.Struct, frozen=True, kw_only=True):
 class Eviction:
     """One attempt to fence a node with a poison pill.
 
-    The caller writes `pill`, and then calls `check` about every half second with what it has read. `rewrite` is true
-    when the pill must be written again.
+    The caller writes `pill`, and then calls `check` about every half second with what it has read. `needs_rewrite` is
+    true when the pill must be written again.
 
     `pill_timeout_ms` is how long to wait for an acknowledgement, if that is longer than the target's watchdog needs; 0
     means automatic. `is_named` is true if the cluster named the boot in the pill, so that it is the target whatever the

@@ -68,7 +68,7 @@ ENGINE_GRACE_MS = 5_000  # By then the node's manager, which has no membership, 
 # How long a sign of life is valid: a kernel may reject only one packet per second, and the new engine then has to join.
 SIGN_OF_LIFE_NS = 3 * SECOND
 STEADY_NS = 60 * SECOND  # A node that has been back for this long gets the full wait again.
-# After more losses with no steady period between them, a node gets no wait, even in an engine change.
+# After more losses than this, with no stable period between them, a node gets no wait, even in an engine change.
 LOSSES_MAX = 5
 
 
@@ -84,7 +84,7 @@ def engine_grace_ms(manager_grace_ms: int, stops_ms: int) -> int:
 def engine_restart_latest(lost_at: int, grace_ns: int, spent_ns: int) -> int:
     """Return when the wait for an engine ends if the machine keeps responding.
 
-    `spent_ns` is how long the node has already been absent since it was last steady.
+    `spent_ns` is how long the node has already been absent since it was last stable.
     """
     return lost_at + grace_ns - spent_ns
 
@@ -96,7 +96,8 @@ def engine_restart_until(lost_at: int, grace_ns: int, spent_ns: int, sign_at: in
     return min(engine_restart_latest(lost_at, grace_ns, spent_ns), sign_at + SIGN_OF_LIFE_NS)
 
 
-# From the announcement to the change. All nodes have received it by then; the supervisors poll twice a second.
+# The time from the announcement of an engine change to the change itself. All nodes have received the announcement by
+# then; the supervisors poll twice a second.
 CHANGE_LEAD_NS = 1500 * MILLISECOND
 # How long after the change a node may keep its services without a membership: enough to switch and to switch back.
 CHANGE_GRACE_NS = 15 * SECOND
@@ -154,7 +155,7 @@ def rejoin_until(planned_at: int, dc_deadtime_ms: int) -> int:
     return planned_at + dc_deadtime_ms * MILLISECOND
 
 
-# A request counts as hung after the longer of `HANGS_MS` and `HANGS_TIMES` times what its device may need.
+# A request counts as hung after the longer of `HUNG_MIN_MS` and `HUNG_FACTOR` times what its device may need.
 HANGS_MS, HANGS_TIMES = (
     15_000,
     2,
@@ -169,8 +170,9 @@ def late_order_until(begun_at: int, device_ms: int, delay_ms: int) -> int:
     return begun_at + (max(HANGS_MS, HANGS_TIMES * device_ms) + max(0, delay_ms)) * MILLISECOND
 
 
+# The loss of a node is noticed within this many token timeouts plus this fixed time.
 NOTICE_TOKENS, NOTICE_NS = 3, 2 * SECOND
-BOOT_RESERVE_NS = 5 * SECOND
+BOOT_RESERVE_NS = 5 * SECOND  # Extra time for a node to boot after a late order has powered it off.
 
 
 def late_order_notice_ns(token_ms: int) -> int:

@@ -82,7 +82,7 @@ class ArbitrationFacts(msgspec.Struct, frozen=True, kw_only=True):
     synced: bool
     is_dc: bool
     votes: int  # The votes of the members that count.
-    largest: int  # The most votes that one of them has.
+    largest: int  # The most votes that any one member has.
     # Every voting node is present with its manager. A node in its manager grace does not count: it may be lost next,
     # with no grace period.
     complete: bool
@@ -465,7 +465,7 @@ class Arbitration:
         return self._drain()
 
     def on_entry_lost(self, entry: entries.ArbiterGrant, now: int) -> list[fx.Effect]:
-        """Ask the arbiter again soon, because the log lost the entry with its answer."""
+        """Ask the arbiter again soon, because the log entry that carried its answer was lost."""
         state = self._states.get(entry.arbiter)
         if state is not None:
             state.until.pop(entry.key, None)

@@ -1,7 +1,8 @@
 """Generates the decision table that shows what a partition does after it has lost a node.
 
-Nothing here decides. `decisions` runs through every combination of members and arbiters' words and asks `core/quorum` what
-rights follow; `quorate arbiters --table` prints it (`cli/arbiters`), and tests look through all of it.
+This module makes no decisions itself. `decisions` enumerates every combination of members and verdicts of the arbiters
+(third parties that vote or may veto), and asks `core/quorum` which permissions follow. `quorate arbiters --table`
+prints the table (`cli/arbiters`), and tests check every row.
 """
 
 from __future__ import annotations

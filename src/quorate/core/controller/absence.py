@@ -1,8 +1,9 @@
 """How long the DC waits before it acts against absent nodes, and when they count as stopped without fencing.
 
-This module starts four of the waits in `arbitration/lost_node_waits`: for nodes never seen, after quorum is regained,
-for a manager that has exited, and for a node that left with running services. It also decides which lost nodes are
-"spared", which means that their fencing is held back for now.
+The controller uses this module to start four of the waits in `arbitration/lost_node_waits`: for nodes never seen, after
+quorum is regained, for a manager (a node's main cluster process) that has exited, and for a node that left with running
+services. It also decides which lost nodes are "spared", which means that their fencing is held back for now. A
+`Situation` event describes the current membership and the partition's permissions.
 
 Without fencing, an absent node "lapses" (counts as stopped) when its promise has expired. A promise is a node's
 guarantee to self-fence within a known time. In a cluster without promises, only `stonith-enabled=false` justifies a
@@ -225,7 +226,7 @@ class RejoinWait:
     """
 
     def __init__(self) -> None:
-        # ns, by node; an expired deadline stays while the node should be fenced
+        # Node -> deadline in ns. An expired deadline is kept for as long as the node should be fenced.
         self._until: dict[str, int] = {}
 
     def start_waits(self, graph: Graph, now: int, state: ReplicatedState, dc_deadtime_ms: int) -> tuple[str, ...]:

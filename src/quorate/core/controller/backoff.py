@@ -77,7 +77,7 @@ class Backoff:
     def skip_next_pauses(self, own: Collection[str] = ()) -> None:
         """Let each action be tried once immediately, because the configuration has changed.
 
-        The resources in `own` are excepted, because their agents may have made the change themselves.
+        This does not apply to the resources in `excepted`, because their agents may have made the change themselves.
         """
         for records in (self._attempts, self._refused):
             for key, attempts in records.items():

@@ -275,7 +275,7 @@ class Firing:
             and 0 <= self.cleared_at < state.cib.version.epoch
         ):
             request = msgspec.structs.replace(request, meta={**request.meta, entries.AS_STARTED: "true"})
-        # with interval-origin, perhaps by a day
+        # The first run of a recurring operation can be deferred by interval-origin, perhaps by a day.
         is_deferred = request.interval_ms > 0 and request.start_delay_ms > 0
         pending = self._adoptable.pop(identity(request), None)
         outdated = pending is not None and pending.parameters != request.parameters

@@ -1,9 +1,10 @@
 """The controller of one node. It is idle unless this node is the DC; then it drives the cluster towards its desired
 state.
 
-This module decides when to run the scheduler, what happens to a transition when the cluster changes, and when there is
-nothing left to do. The scheduler runs immediately if something relevant has changed and nothing is in progress, and
-otherwise as soon as the current run or transition allows.
+The controller is a part of the manager, the node's main cluster process. It decides when to run the scheduler, what
+happens to a transition when the cluster changes, and when there is nothing left to do. The scheduler runs immediately
+if something relevant has changed and nothing is in progress, and otherwise as soon as the current run or transition
+allows.
 
 `absence` decides how long the DC waits for absent nodes and managers, `requests` how long it waits for a result, and
 `firing` which actions may start. `core/scheduler` decides what should run where, `core/fencing` how a node is fenced,
@@ -58,7 +59,7 @@ ABORT_WAIT_PROBES_NS = 5 * SECOND  # the same wait if probes are in flight
 RETRY_NS = 200 * MILLISECOND  # delay before resubmitting what the log refused
 ERROR_RETRY_NS = 10 * SECOND  # delay before running the scheduler again after it failed
 
-# While clients write continuously, the scheduler runs at most `STREAM_RUNS` times in this period.
+# While clients write continuously, the scheduler runs at most `WRITE_BURST_RUNS` times in this period.
 STREAM_NS = 500 * MILLISECOND
 STREAM_RUNS = 3
 
@@ -87,7 +88,7 @@ class Controller(ManagerPart):
         self._wall = WallTime()
         self._recheck = Recheck()
         self._rejoin_wait = RejoinWait()
-        self._failing = Failing(node)
+        self._failing = Failing(node)  # tracks whether the scheduler is failing
         self._grace = ManagerGrace(grace_ms, self._effects)
         self._timeouts = ActionTimeouts(self._effects)
         self._absence = Absence(token_ms, self._effects)
@@ -423,7 +424,8 @@ class Controller(ManagerPart):
         if entry.confirmed and (entry.action == "on" or settled_by(state.presence(entry.target)) is not None):
             if entry.action == "on":
                 self._mark_unfenced(flight.action)
-            # resources left alone there (as in maintenance) are free only now, and this graph does not start them
+            # Resources that were left alone on that node (as in maintenance) are free only now, and this graph does not
+            # start them.
             else:
                 self._dirty = self._dirty or f"{entry.target} is fenced"
             self.transition.confirm(flight.action)

@@ -27,7 +27,7 @@ from .transition import executor_of, integer, target_rc
 
 META_PREFIX = "CRM_meta_"
 TIMEOUT_MS_DEFAULT = 20_000
-_FORGOTTEN = "forgotten:"
+_FORGOTTEN = "forgotten:"  # Starts the request id of a cleanup that the cluster itself makes.
 
 
 def operation_identity(request: entries.ActionRequest) -> tuple[str, str, str, str, int]:

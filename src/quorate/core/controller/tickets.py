@@ -1,6 +1,7 @@
 """Restoration of the tickets that the last node saved when the whole cluster was stopped (`model/cib/held_tickets`).
 
-The controller does this on the DC before it runs the scheduler.
+Tickets are Pacemaker's multi-site tickets, and the "held" ones were saved in a node attribute. The controller restores
+them on the DC before it runs the scheduler.
 """
 
 from __future__ import annotations

@@ -39,7 +39,7 @@ class Flight(msgspec.Struct, frozen=True, kw_only=True):
     # Whether an abort waits for it. Fencing does not block, because the new graph requests it again and joins the same
     # request.
     blocking: bool = True
-    adopted: bool = False
+    adopted: bool = False  # It was already in flight when the graph was computed.
     outdated: bool = False  # adopted with parameters that differ from the graph's
 
 
@@ -57,13 +57,13 @@ class Transition:
         self.abort_reason = ""
         self.flights: dict[int, Flight] = {}  # by action id
         self.external: dict[str, ActionRequest] = {}  # operations in flight that are not in the graph, by key
-        # the same by (node, resource), without notifications
+        # the external operations by (node, resource), without notifications
         self._occupied: dict[tuple[str, str], ActionRequest] = {}
         self.failed = 0
         self.confirmed = 0
         self._adopted: set[int] = set()
         self._changed_role: set[tuple[str | None, str | None]] = set()  # node, resource
-        self._by_key: dict[str, int] = {}
+        self._by_key: dict[str, int] = {}  # action id, by the key of its result
         self._synapse_of = {
             action.id: index for index, synapse in enumerate(graph.synapses) for action in synapse.actions
         }
@@ -80,7 +80,8 @@ class Transition:
         self._missing: list[int] = []  # unconfirmed inputs, by synapse
         self._dependents: dict[int, list[int]] = {}
         self._ready: list[_Entry] = []  # heap: highest priority, then the graph's order
-        self._ready_pseudo: list[_Entry] = []  # the same for pseudo-actions, to which no limit applies
+        # a second such heap for pseudo-actions, to which no limit applies
+        self._ready_pseudo: list[_Entry] = []
         self._unfired = sum(len(synapse.actions) for synapse in graph.synapses)
         for index, synapse in enumerate(graph.synapses):
             inputs = sorted({number for number in synapse.inputs if number in self._synapse_of})

@@ -8,7 +8,7 @@ The driver, which connects the machine to Corosync, must do the following:
 * Answer each `Multicast` immediately with `Sent`.
 * Open a new handle on `JoinGroup`, retrying until it succeeds, and close it on `LeaveGroup`. No event of a closed
   handle may be delivered.
-* Deliver `Lost` when Corosync dies, then nothing until it is back, and then `CorosyncFound`.
+* Deliver `CorosyncLost` when Corosync dies, then nothing until it is back, and then `CorosyncFound`.
 """
 
 from __future__ import annotations
@@ -119,14 +119,17 @@ Event = Union[
 
 
 class JoinGroup(msgspec.Struct, frozen=True):
+    """The effect that opens a new CPG handle and joins the process group."""
     pass
 
 
 class LeaveGroup(msgspec.Struct, frozen=True):
+    """The effect that closes the CPG handle and so leaves the process group."""
     pass
 
 
 class Multicast(msgspec.Struct, frozen=True, kw_only=True):
+    """The effect that sends a message to the process group. `Sent` answers it."""
     data: bytes
 
 

@@ -6,7 +6,7 @@ agreed order of messages and membership changes within a ring. This module adds 
 
 * Corosync's membership changes in steps, each node may see different steps, and the quorum service reports a ring on a
   separate stream. So the engines agree after every change. Each freezes its view, waits for the quorum callback of the
-  same ring, and multicasts its state (`EngineStanding`). The new view begins, at the same point of the order for all,
+  same ring, and multicasts its state (`EngineState`). The new view begins, at the same point of the order for all,
   when every member has sent its state after the same change, with the same ring and members.
 * Every engine is in the group as long as it runs, and its state says whether it has a manager. So all engines know all
   views of a ring, and a view id (ring sequence, ring representative, number within the ring) is never reused.
@@ -66,8 +66,9 @@ from quorate.model.ids import MILLISECOND, NO_VIEW, NodeId, ViewId
 
 SEND_BUFFER_BYTES = 32 * 1024 * 1024
 _BACK_OFF_NS = tuple(int(ms * MILLISECOND) for ms in (0.2, 0.5, 1, 2, 5, 10))
-_AGREEMENT_RETRY_NS = 500 * MILLISECOND  # an agreement that has not completed by then is restarted with a Nudge
-_CONTROL_MAX = 64
+# an agreement that has not completed by then is restarted with an `AgreementRequest`
+_AGREEMENT_RETRY_NS = 500 * MILLISECOND
+_CONTROL_MAX = 64  # the most control packets that may be queued
 
 
 class _Assembly(msgspec.Struct):
@@ -87,19 +88,19 @@ class CorosyncGroup:
         """
         self._node = node
         self._first_number = first_number
-        self.epoch = 0  # of the settings
+        self.epoch = 0  # the epoch of the settings
         self._set_timeouts(token_ms)
         self._now = 0
         self._effects: list[Effect] = []
-        self._hold_until = 0
+        self._hold_until = 0  # after a pause, this node announces no shrunken ring before this time
         self._startup_until = 0  # until then, the peers of a newly found Corosync may still join
         self._is_found = False
         self._quorum_ring: Ring | None = None
         self._quorate = False
-        self._incarnation = 0  # of the manager that asked to join; 0 if there is none
+        self._incarnation = 0  # the incarnation of the manager that asked to join; 0 if there is none
         self._stalled = False
         self._nudges = 0
-        self._refusals = 0
+        self._refusals = 0  # consecutive multicasts that Corosync did not accept
         self.counters = dict.fromkeys(
             ("views", "delivered", "sent", "try_again", "dropped_other_view", "agreements_again", "refused"), 0
         )
@@ -129,6 +130,7 @@ class CorosyncGroup:
         self._pending_multicast: bytes | None = None  # a multicast that Corosync has not accepted yet
         self._pending_is_control = False
         self._waiting_to_send = False
+        # the last view that the engines agreed on, whether or not the manager is in it
         self._current: group.View | None = None
 
     def _forget_manager(self) -> None:
@@ -353,7 +355,7 @@ class CorosyncGroup:
         )
 
     def _nudge(self, without: tuple[int, ...] = ()) -> None:
-        """Ask all engines to agree again, excluding the nodes in `without`."""
+        """Ask all engines to agree on a view again, leaving out the nodes in `excluded`."""
         if self._ring is not None:
             self._nudges += 1
             self._send_control(messages.Nudge(self._ring.sequence, self._ring.node, self._nudges, without))
@@ -377,13 +379,15 @@ class CorosyncGroup:
             return
         self._excluded = tuple(sorted({*nudge.without} & {*self._members} - {node}))
         if not nudge.without:
-            self._member_states = {}  # a member that has not answered by the next nudge counts as silent
+            # a member that has not answered by the next agreement request counts as silent
+            self._member_states = {}
         self._freeze(f"nudge {node} {nudge.serial}")
         if self._node in self._excluded:
             self._nudge()  # this node is late but alive
 
     @property
     def _agreeing(self) -> tuple[int, ...]:
+        """The engines in the group that take part in the agreement: all but the excluded ones."""
         return tuple(member for member in self._members if member not in self._excluded)
 
     def _on_member_state(self, node: int, member_state: messages.EngineStanding) -> None:

@@ -1,7 +1,7 @@
-"""The packets that engines exchange through Corosync's process group.
+"""The packets that quorate's Corosync engines (one per node) exchange through Corosync's process group.
 
-A submission is a payload that this node's manager wants delivered to all members of the view (the agreed membership).
-`send_queue` splits submissions into pieces.
+A submission is a payload that this node's manager (its main cluster process) wants delivered to all members of the view
+(the agreed membership). `send_queue` splits submissions into pieces.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ class EngineStanding(msgspec.Struct, frozen=True, array_like=True, tag="s"):
     latest: ViewId  # the newest view that the sender's engine knows
     first_number: int  # first view number to use in a ring without a known view
     quorate: bool
-    incarnation: int  # of the sender's manager; 0 if it has none
+    incarnation: int  # the incarnation of the sender's manager; 0 if it has none
 
 
 class Nudge(msgspec.Struct, frozen=True, array_like=True, tag="n"):

@@ -1,4 +1,5 @@
-"""The queue that sends the manager's submissions through Corosync's process group, in pieces and with flow control.
+"""The queue that sends the manager's submissions (payloads for all members) through Corosync's process group, in pieces
+and with flow control.
 
 The send queue holds each submission until its fate is known. It splits long submissions into pieces, batches small ones
 that are waiting, and limits the data in flight so that little is in doubt at a view change. It also decides what is
@@ -32,7 +33,7 @@ class Outgoing:
     def __init__(self) -> None:
         self._last_number = 0
         self._waiting: deque[_Submission] = deque()  # the first may be partly sent
-        self._offset = 0
+        self._offset = 0  # how many bytes of the first waiting submission have been sent
         self._sent: deque[_Submission] = deque()
         self._flight: deque[int] = deque()  # sizes of the messages that have not been delivered back yet
         self._flight_bytes = 0

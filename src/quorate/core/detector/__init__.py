@@ -54,7 +54,7 @@ class NodeObservation(msgspec.Struct, frozen=True, kw_only=True):
     macs: frozenset[str] = frozenset()
     services: Mapping[str, Truth] = msgspec.field(default_factory=dict)  # whether each service answers, by name
     has_shared: bool = False  # a service was probed at a virtual IP, where another node may have answered
-    # by address, as a command on the node reports
+    # whether the node holds each address, by address, as reported by a command on the node
     holds: Mapping[str, Truth] = msgspec.field(default_factory=dict)
     # the node that it names as DC; "" for none, None if it was not asked or did not answer
     dc: str | None = None
@@ -93,13 +93,13 @@ class PluginState(enum.IntEnum):
     UNKNOWN = 3
 
 
-# RFC 5798: the current master's MAC; the router id follows
+# RFC 5798: prefixes of the virtual MAC address that the current VRRP master uses; the router id follows
 _VIRTUAL_MACS = ("00:00:5e:00:01:", "00:00:5e:00:02:")
 _WEIGHT = {PluginState.OK: 0, PluginState.UNKNOWN: 1, PluginState.WARNING: 2, PluginState.SPLIT_BRAIN: 3}
 
 
 class Judgement(msgspec.Struct, frozen=True, kw_only=True):
-    """One finding of the detector. The texts of `what` and `remedy` are in `quorate.model.words`."""
+    """One finding of the detector. The texts of `problem` and `remedy` are in `quorate.model.words`."""
 
     state: PluginState
     code: str

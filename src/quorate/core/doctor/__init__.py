@@ -1,8 +1,8 @@
-"""The doctor: the health checks of a cluster. It does no I/O; callers gather the facts.
+"""The doctor: the health checks of a cluster, behind `quorate doctor`. It does no I/O; callers gather the facts.
 
-`verdict` summarizes the cluster's current state as a list of points. `examine` runs all rules and reports what the
-cluster lacks to be safe. It returns outages first and then the other findings by severity, and sets aside those that
-the operator has accepted.
+`verdict` summarizes the cluster's current state as a list of points (single statements, each with a severity).
+`examine` runs all rules and reports what the cluster lacks to be safe. It returns outages first and then the other
+findings by severity, and sets aside those that the operator has accepted.
 
 Every finding code is listed in `CODES`. Its explanation is in `quorate.model.words`, and docs/doctor.md is checked
 against it.

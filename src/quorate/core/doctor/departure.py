@@ -43,7 +43,8 @@ class Cost(msgspec.Struct, frozen=True, kw_only=True):
     # quorum is kept only with these arbiters' votes, which the remaining nodes will request
     arbiters: tuple[str, ...] = ()
     services: tuple[str, ...] = ()  # services that run now and would run nowhere
-    primaries: tuple[str, ...] = ()  # nodes whose programs lose the keys that they have won in the store
+    # nodes whose programs would lose the keys that they have won in the store (quorate's coordination store)
+    primaries: tuple[str, ...] = ()
 
     @property
     def is_harmless(self) -> bool:
@@ -88,8 +89,8 @@ def cost_of_leaving(
 ) -> Cost:
     """Return the impact of the nodes in `leaving` shutting down.
 
-    If `settings` is None, they could not be read and a simple majority is assumed. `silent` has the arbiters that the
-    caller has found to be unavailable. In maintenance mode nothing depends on quorum.
+    If `settings` is None, they could not be read and a simple majority is assumed. `silent_arbiters` has the arbiters
+    that the caller has found to be unavailable. In maintenance mode nothing depends on quorum.
     """
     remaining = [node.name for node in status.nodes if node.manager and node.name not in leaving]
     quorate, arbiters = quorum_without(cib, status, settings, leaving, now, silent)
@@ -284,7 +285,7 @@ def objection_to_leaving(
 ) -> Said:
     """Return a localized message that says why the cluster cannot do without the node, or "" if it can.
 
-    `may_stop` has the primitives that need not run elsewhere. `silent` has the arbiters that do not answer.
+    `may_stop` has the primitives that need not run elsewhere. `silent_arbiters` has the arbiters that do not answer.
     """
     ws = unpack(cib.root, now)
     parts = {top.id: [part for part in primitives(top) if not part.is_fencing_device] for top in ws.resources}

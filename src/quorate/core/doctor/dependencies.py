@@ -1,4 +1,4 @@
-"""The doctor's findings about dependencies of services.
+"""The health checks of `quorate doctor` for the dependencies of services.
 
 It reports services that depend on a fence device, services that may start before the file system with their data, and
 databases whose data does not move with them in a failover.

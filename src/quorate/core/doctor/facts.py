@@ -57,6 +57,7 @@ class Peer(msgspec.Struct, frozen=True, kw_only=True):
     offsets: tuple[int, ...] = ()
     is_virtual: bool = False
     watchdog_identity: str = ""
+    # the longest time without a promise renewal while that node was serving, since its watchdog feeder started
     renewal_gap_ms: int = 0
 
 

@@ -1,5 +1,9 @@
-"""The doctor's findings about fencing: whether every node can be fenced, whether that was ever tested, and what to do
-if not.
+"""The findings of `quorate doctor` about fencing: whether every node can be fenced, whether that was ever tested, and
+what to do if not.
+
+A `SplitBrainProtection` summarizes the configured fencing and quorum settings. A *promise* is a node's guarantee to
+self-fence within a known time, and an *arbiter* is a tie-breaker outside the cluster. `say` builds a localized message
+from its code.
 """
 
 from __future__ import annotations
@@ -27,8 +31,9 @@ from .findings import CONFIGURATION, Finding, Severity, as_sentence, in_configur
 from .quorum import LOCK_SERVICE_LINES, POLICY_STOP
 
 TEST_DAYS_MAX = 180
-_NO_DEVICES = (MANUAL, WATCHDOG, LAPSE)
-# tolerance between the times in the file and in the cluster's history, which come from different clocks
+_NO_DEVICES = (MANUAL, WATCHDOG, LAPSE)  # Names in the fencing history that stand for no real fence device.
+# tolerance between the times in the file of fencing attempts and in the cluster's history, which come from different
+# clocks
 _SAME_EVENT_S = 60
 WATCHDOG_LINES = ("[watchdog]", 'device = "/dev/watchdog"')
 UNTRIED_S = 5  # the time that a BMC is assumed to need to power off, if it was never measured
@@ -317,7 +322,7 @@ def _check_fence_history(facts: Facts, unfenceable: Collection[str], *, both_may
     never, old, broken = [], [], []
     history = _merge_cluster_history(facts, facts.tried)
     nodes = facts.running.status.nodes if facts.running is not None else ()
-    # then no test is suggested, because too few nodes are left to take over
+    # In a degraded cluster no test is suggested, because too few nodes are left to take over.
     is_degraded = not all(node.in_view for node in nodes)
     for node in (node.name for node in facts.settings.nodes):
         tried = history.get(node, FencingAttempts())
@@ -361,8 +366,8 @@ def _check_fence_history(facts: Facts, unfenceable: Collection[str], *, both_may
 
 
 def _merge_cluster_history(facts: Facts, record: Mapping[str, FencingAttempts]) -> Mapping[str, FencingAttempts]:
-    """Add the cluster's fencing history to `record`. The node that fenced another may be offline, and with it the file
-    that recorded this.
+    """Add the cluster's fencing history to `attempts_by_node`. The node that fenced another may be offline, and with it
+    the file that recorded this.
     """
     for fence in facts.running.status.fences if facts.running is not None else ():
         before = record.get(fence.target, FencingAttempts())

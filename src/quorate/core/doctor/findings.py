@@ -26,7 +26,8 @@ class Severity(enum.IntEnum):
 
 
 class Finding(msgspec.Struct, frozen=True, kw_only=True):
-    """A problem that a rule of the doctor has found. The texts of `what` and `remedy` are in `quorate.model.words`."""
+    """A problem that a rule of the doctor has found. The texts of `problem` and `remedy` are in `quorate.model.words`.
+    """
 
     code: str  # names the rule, as used by `accepted` in quorate.toml
     severity: Severity
@@ -59,8 +60,8 @@ def capitalize_sentence(text: str, names: Collection[str] = ()) -> str:
 
 
 def split_remedy(text: str, names: Collection[str] = (), marks: str = ";:") -> tuple[str, str]:
-    """Split a text into the problem and the remedy, which follows the last of the `marks`. The remedy is "" if there is
-    none.
+    """Split a text into the problem and the remedy, which follows the last of the `separators`. The remedy is "" if
+    there is none.
     """
     at = max(text.rfind(f"{mark} ") for mark in marks)
     return (
@@ -92,7 +93,7 @@ class Point(msgspec.Struct, frozen=True, kw_only=True):
     why: Said = ""  # the reason, for the first of `services`
     since: int | None = None  # wall-clock seconds, or None if unknown
     commands: tuple[str, ...] = ()  # commands that fix the problem or show more
-    step: Said = ""  # what to do, where a command alone could do harm
+    step: Said = ""  # the action to take, in cases where a command alone could do harm
 
     @property
     def line(self) -> str:

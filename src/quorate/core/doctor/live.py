@@ -1,8 +1,9 @@
-"""The doctor's findings about running nodes.
+"""The findings of `quorate doctor` about running nodes.
 
-It reports missing nodes and network paths with their causes, nodes that differ from each other or are unhealthy, and
-problems of each machine. The `points` parameters hold the verdict, which is the summary of the cluster's current state
-(`findings.Point`).
+This module reports missing nodes and network paths with their causes, nodes that differ from each other or are
+unhealthy, and problems of each machine. The `points` parameters hold the verdict, which is the summary of the cluster's
+current state as a list of statements (`findings.Point`). A *wait* is something that the manager (a node's main cluster
+process) is waiting for, as its status reports it.
 """
 
 from __future__ import annotations
@@ -26,7 +27,8 @@ from .cluster_states import being_fenced
 from .facts import Facts, MachineProblem, Running
 from .findings import Finding, Point, Severity, as_sentence, split_remedy
 
-CLOCK_MS_MAX = 2_000  # in addition to the error of the measurement
+# the tolerated clock difference between nodes, in addition to the error of the measurement
+CLOCK_MS_MAX = 2_000
 FATAL = "cannot-run"
 _UNSAFE = frozenset({"watchdog-missing", "watchdog-unfit"})  # the other nodes rely on the watchdog
 _ADVICE = frozenset({"no-service-groups", "unconfined"})
@@ -37,7 +39,7 @@ _REMEDIES = {  # by finding code, or by the problem's reason
     "machine.no-corosync": "doctor.install-it",
     "machine.state-open": "doctor.leave-to-root",
 }
-# as the operating system words them
+# Error texts as the operating system words them.
 _FILE_ERRORS = ("No such file or directory", "Permission denied", "Is a directory")
 _SEND_ERROR = "wire-send-error"
 _ONE_WAY = "wire-one-way"  # reported repeatedly while it lasts; the link is up on this node

@@ -42,7 +42,7 @@ _STARTED = (Role.UNKNOWN, Role.STARTED)
 class PinnedService(msgspec.Struct, frozen=True, kw_only=True):
     """A service that runs on `node` and can run nowhere else.
 
-    `why` is one of:
+    `reason` is one of:
 
     * "alone": there are no other nodes.
     * "failed", "banned": it has failed on the `others`, or the operator has banned it from them.
@@ -249,8 +249,9 @@ Placement = Mapping[str, frozenset[str]]
 
 
 class MemoryShortage(msgspec.Struct, frozen=True, kw_only=True):
-    """A node that would run out of memory after the loss of another. If `lost` fails, `node` gets these `services`, and needs more memory
-    than it has."""
+    """A node that would run out of memory after the loss of another. If `lost` fails, `node` gets these `services` and
+    then needs more memory than it has.
+    """
 
     lost: str
     node: str

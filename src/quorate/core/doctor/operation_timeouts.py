@@ -1,4 +1,4 @@
-"""Findings about timeouts that do not fit what the agents of this cluster really need.
+"""The findings of `quorate doctor` about timeouts that do not fit what the agents of this cluster really need.
 
 A timeout is too short if the longest successful run took more than half of it, because a busy disk easily doubles that
 time, or if no run has ever finished in time. It is far too long if it is a hundred times the longest run and long
@@ -30,10 +30,12 @@ CODES = (SHORT, LONG)
 NON_RECURRING = ("start", "stop", "promote", "demote", "migrate_to", "migrate_from")
 MARGIN = 2  # a timeout must be at least this multiple of the longest run
 ADVISED = 3  # the advised timeout, as a multiple of the longest run
-ABSURD = 100
+ABSURD = 100  # a timeout above this multiple of the longest run can be too long
 RUNS_MIN = 5  # runs needed before a timeout is called too long; one run shows little
+# By operation: a timeout up to this value is never called too long.
 _LONG_MS = {"monitor": 10 * 60_000, "stop": 30 * 60_000, "demote": 30 * 60_000}
 _LONG_MS_OTHERS = 2 * 3600_000
+# Customary timeout values, to which the advice is rounded up.
 _STEPS_S = (10, 20, 30, 40, 60, 90, 120, 180, 240, 300, 450, 600, 900, 1200, 1800, 2700, 3600)
 SHORTENED_S_MIN = 60  # the lowest value to which a timeout is advised to be shortened
 NAMED_MAX = 6

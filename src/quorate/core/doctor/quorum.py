@@ -1,7 +1,7 @@
-"""The doctor's findings about which partition continues when the nodes lose contact.
+"""The findings of `quorate doctor` about which partition continues when the nodes lose contact.
 
-They cover quorum, no-quorum-policy, arbiters (external tie-breakers), the two-node store, and the network paths that
-these share.
+They cover quorum, no-quorum-policy, arbiters (external tie-breakers), quorate's two-node store, and the network paths
+that these share. A `SplitBrainProtection` summarizes the configured fencing and quorum settings.
 """
 
 from __future__ import annotations

@@ -19,7 +19,7 @@ State = Literal["running", "partly", "starting", "stopping", "stopped", "disable
 
 TRANSITIONAL_STATES: tuple[State, ...] = ("starting", "stopping")
 _TASKS: Mapping[str, State] = {"Starting": "starting", "Stopping": "stopping", "Migrating": "starting"}
-_WORST: tuple[State, ...] = ("blocked", "unknown", "failed", "stopped")
+_WORST: tuple[State, ...] = ("blocked", "unknown", "failed", "stopped")  # the worst first
 
 
 def failed_resource_ids(ws: WorkingSet) -> frozenset[str]:

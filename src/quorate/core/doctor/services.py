@@ -1,7 +1,7 @@
-"""The doctor's findings about resources.
+"""The findings of `quorate doctor` about resources.
 
-It checks whether a resource's failure would be noticed, whether resources stop before their lock expires, and where
-they are placed.
+This module checks whether a resource's failure would be noticed, whether resources stop before their lock (an
+`ocf:quorate:lock` resource) expires, and where they are placed.
 """
 
 from __future__ import annotations

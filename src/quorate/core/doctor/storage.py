@@ -26,7 +26,7 @@ from .facts import Facts, MachineProblem
 from .findings import CONFIGURATION, Finding, Severity, in_configuration
 
 CLIENT_MS = 30_000  # a client's SCSI layer gives up on a request after this time, unless configured otherwise
-PORT_MS_MAX = 5_000
+PORT_MS_MAX = 5_000  # the longest acceptable time to detect that a network port is down
 FILE_CODES = (
     "storage-lvm-filter",
     "storage-lvm-owner",

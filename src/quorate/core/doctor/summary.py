@@ -436,7 +436,7 @@ def _service_names(pinned_services: Sequence[PinnedService]) -> tuple[str, ...]:
 
 
 def _other_points(cluster: ClusterStates, before: Sequence[Point]) -> Iterator[Point]:
-    """Yield the remaining points, or an overall statement if there are none at all. `before` has the points so far."""
+    """Yield the remaining points, or an overall statement if there are none at all."""
     reply = cluster.reply
     runs: Said = "" if before else say("cluster.all-run")
     online = cluster.nodes_in("online")

@@ -66,9 +66,7 @@ def _check_leases(settings: Settings) -> Iterator[Finding]:
 
 
 def _check_disk_times(facts: Facts, stance: Stance) -> Iterator[Finding]:
-    """Yield the timing problems of a quorum disk, its watchdog, and fencing through it (`letter_ms` is the wait for the
-    poison pill).
-    """
+    """Yield the timing problems of a quorum disk, its watchdog, and poison-pill fencing through it."""
     for arbiter in facts.settings.arbiters:
         if arbiter.kind != "disk":
             continue

@@ -180,7 +180,7 @@ def _agent_id(request: ActionRequest) -> tuple[str, str | None, str]:
 
 
 def stop_request(last: ActionRequest, number: int, timeout_ms: int) -> ActionRequest:
-    """Return a request to stop the resource that `last` started or found active.
+    """Return a request to stop the resource that `last_request` started or found active.
 
     The transition number in its key is -1, because no transition asked for it.
     """

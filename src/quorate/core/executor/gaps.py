@@ -34,7 +34,7 @@ from .activity import STARTING
 from .queue import RecurringMonitor
 
 GAP_NS = 20 * SECOND  # the longest gap of an address or a mount that is treated as intentional
-# the same for a process that may have been stopped; its gap includes its start-up time
+# the same limit for a process that may have been stopped; its gap includes its start-up time
 RESTART_NS = 60 * SECOND
 RETRY_NS = SECOND  # between two attempts of a stop or a start
 RECOVERY_NS = 3 * SECOND  # the time that recovery after a regular monitor may need to reach its start action

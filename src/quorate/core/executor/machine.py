@@ -59,7 +59,7 @@ class Executor(ManagerPart):
     The keys of its agent runs begin with "run-". It ignores the exits of other agents.
 
     - `stop_ms` returns a resource's configured stop timeout, for stops that no transition graph has requested.
-    - `outdated` returns the members whose older version would regard resources on remote nodes as stopped. While there
+    - `outdated_members` returns the members whose older version would regard resources on remote nodes as stopped. While there
       are any, no remote node is connected.
     - `tolerates_timeout` returns whether a monitor timeout of a resource is only reported, not treated as a failure, as
       long as the service answers its clients.
@@ -241,8 +241,8 @@ class Executor(ManagerPart):
         """Stop all active resources except the `spared` ones, one at a time, the most recently started first.
 
         No other action begins meanwhile. On success, the executor emits the report "all-stopped" and the effects
-        `then`. Otherwise it emits "stop-all-failed", which names the resources that did not stop, and the effects
-        `otherwise`. A further call while this is in progress only replaces these effects.
+        `on_success`. Otherwise it emits "stop-all-failed", which names the resources that did not stop, and the effects
+        `on_failure`. A further call while this is in progress only replaces these effects.
         """
         if then or otherwise or self._stopping is None:
             self._after_stop_all = (tuple(then), tuple(otherwise))

@@ -20,7 +20,9 @@ from .queue import AgentJob, Name
 
 PROMPT_NS = (
     1_500 * MILLISECOND
-)  # Events bring a monitor forward once a second at most. A later one was not caused by the event.
+# Events bring a monitor forward at most once a second, so a monitor that is queued later than this after an event was
+# not caused by it.
+)
 PENDING_MAX = 16  # per service; beyond that, a new event replaces the newest one
 _KINDS = {"systemd": "unit", "service": "service"}  # The class `service` stands for a unit or for an init script.
 

@@ -37,7 +37,7 @@ class RecurringMonitor(msgspec.Struct, kw_only=True):
     call_id: int
     reported: tuple[int, int, Said] | None = None  # the outcome that was last submitted to the log
     last: tuple[int, int] | None = None  # rc and op-status of the last result that counted
-    changed_at: int = 0  # wall-clock seconds at which `last` changed
+    changed_at: int = 0  # wall-clock seconds at which `last_result` changed
     waiting: bool = False  # a job for this monitor is queued or running
     said: int = 0  # hash of the agent's standard error in the last run
     due: int = 0  # when it runs next if no event arrives, in ns
@@ -95,7 +95,7 @@ class SlowDiagnosis(msgspec.Struct, frozen=True):
     """The diagnosis of a slow action, made from a sample of its processes."""
 
     cause: Sentence | None  # a localized message, or None if no rule matches
-    subject: tuple[str, ...]
+    subject: tuple[str, ...]  # identifies the cause, so that the same cause is reported only once
     after_ns: int  # how long the action had been running
     is_alive: bool  # whether the service is alive
 

@@ -77,8 +77,8 @@ class FenceJob(msgspec.Struct):
     level: int = -1  # The index of the current level; -1 before the first.
     steps: list[FenceStep] = msgspec.field(default_factory=list)
     step: int = 0  # The index of the current step.
-    tries: int = 0
-    runs: int = 0
+    tries: int = 0  # The number of tries of the current step.
+    runs: int = 0  # The number of agent runs so far, which makes their keys unique.
     agent_key: str = ""  # The key of the running agent; "" if none runs.
     began: int = 0  # When the current step or host check was first tried. All its tries share one timeout.
     # Set while the running agent only checks whether this device can fence the target.

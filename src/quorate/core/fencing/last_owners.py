@@ -41,8 +41,8 @@ def load(state: ReplicatedState, node: str, *, with_won: bool = False) -> Load:
 
 
 def won_load(cib: Cib, node: str) -> Load:
-    """Return the load of what the node has won in the two-node key-value store: a primary that no cluster agent runs,
-    such as Patroni's.
+    """Return the load from the keys and claims that the node's programs have won in the two-node key-value store. An
+    example is a primary that no cluster agent runs, such as Patroni's.
     """
     wins = won.parse_attribute(known_attribute(cib, node, won.ATTRIBUTE))
     return (0, wins.keys, wins.claims)
@@ -197,7 +197,9 @@ class LastOwners:
             self._snapshots.pop()
 
     def enter_view(self, members: Collection[int]) -> None:
-        """Begin a new view. If a member was lost, keep the loads from before in `shared`. Call this after `leave_view`."""
+        """Begin a new view. If a member was lost, keep the loads from before in `shared_loads`. Call this after
+        `leave_view`.
+        """
         if self._members - set(members):
             self.parted = self._members - set(members)
             self.shared = self._snapshots[0].loads if self._snapshots else None

@@ -106,6 +106,7 @@ class Fencer(ManagerPart):
         self._absent: tuple[str, ...] = ()  # The absent nodes in the last synchronized situation.
         # (target, boot id, whether the action is `on`) -> (number of failures, time of the last one in ns).
         self._failures: dict[tuple[str, str, bool], tuple[int, int]] = {}
+        # By request id: when this node learned of each open request, in ns.
         self._open_since: dict[str, int] = {}
         self._late_orders = LateOrders(token_ms)
         self._given_up: set[str] = set()  # Requests for which this node has submitted an unknown outcome.
@@ -116,8 +117,9 @@ class Fencer(ManagerPart):
         self._links = OwnLinks(node, token_ms)
         self.takeovers = FailoverReporter(node)
         self._refuted_devices: dict[str, str] = {}  # The distrusted devices, as last reported.
+        # The CIB's `configuration_changes` when the devices' agents were last read.
         self._configuration_at = -1
-        self._agents: frozenset[str] = frozenset()  # The devices' agents as of `_configuration_at`.
+        self._agents: frozenset[str] = frozenset()  # The devices' agents as of `_configuration_changes`.
         self._effects: list[fx.Effect] = []
 
     def unfinished_requests(self) -> tuple[str, ...]:

@@ -39,12 +39,10 @@ from quorate.model.values import parse_digits
 from .last_owners import LastOwners, Load, load
 from .turns import Turns
 
-# Link faults. A node whose NIC has no carrier may be the one that is cut off, so it waits longer in a fence race.
-# It reports the fault to the other nodes while it still has a path to them. If the report arrives in time, the other
-# node need not wait
-# at all. That is the usual case, because cables are normally pulled one after the other.
-# The other node may miss the withdrawal of a report. This node therefore counts as faulty for longer than that can go
-# unnoticed, and
+# Link faults. A node whose NIC has no carrier may be the one that is cut off, so it waits longer in a fence race. It
+# reports the fault to the other nodes while it still has a path to them. If the report arrives in time, the other node
+# need not wait at all. That is the usual case, because cables are normally pulled one after the other. The other node
+# may miss the withdrawal of a report. This node therefore counts as faulty for longer than that can go unnoticed, and
 # withdraws nothing while the two are separated.
 
 
@@ -112,14 +110,11 @@ class OwnLinks:
         ]
 
 
-# The length of the fencing delay. The winner's fencing must have taken effect before the loser's begins.
-# Each partition counts from when it noticed the loss. So the delay covers the difference between those times, plus the
-# time that a device
-# needs to power a node off. That time is taken from the fence history, per fence agent. Until an agent has been seen to
-# work, a typical
-# BMC's time is assumed, plus an allowance for the time that the device's monitor takes, because a slow login slows down
-# both.
-# Both partitions have the same history, so both compute the same delay.
+# The length of the fencing delay. The winner's fencing must have taken effect before the loser's begins. Each partition
+# counts from when it noticed the loss. So the delay covers the difference between those times, plus the time that a
+# device needs to power a node off. That time is taken from the fence history, per fence agent. Until an agent has been
+# seen to work, a typical BMC's time is assumed, plus an allowance for the time that the device's monitor takes, because
+# a slow login slows down both. Both partitions have the same history, so both compute the same delay.
 
 
 NOTICE_TOKENS = 2  # After a one-way failure, one partition notices the loss this many token timeouts later.
@@ -316,9 +311,9 @@ def weight(
     """Return the weight of a partition: its resource priorities, promoted instances and instances. The lowest node id
     breaks a tie.
 
-    `shared` is the load of each node at the time of the split. `with_won` adds what a node has won in the key-value
-    store (`won_load`) if the node is not in `shared`. It is for cases in which an arbiter decides, because members of
-    an older release do not count that.
+    `shared_loads` is the load of each node at the time of the split. `with_won` adds what a node has won in the
+    key-value store (`won_load`) if the node is not in `shared_loads`. It is for cases in which an arbiter decides,
+    because members of an older release do not count that.
     """
     names = list(nodes)
     loads = [
@@ -344,12 +339,10 @@ def node_id(state: ReplicatedState, name: str) -> int:
     return 0 if record is None else record.id
 
 
-# Late orders: fencing commands that hit a target which has rebooted since they were issued.
-# A virtual machine reboots within seconds of a crash, and its hypervisor's API may take longer than that. The healthy
-# node is then powered
-# off and is lost. If it were fenced for that, the next command would hit its next boot, and so on forever.
-# So a node is not fenced while a command for an earlier boot is still running, and a node that is lost just as such a
-# command ends gets
+# Late orders: fencing commands that hit a target which has rebooted since they were issued. A virtual machine reboots
+# within seconds of a crash, and its hypervisor's API may take longer than that. The healthy node is then powered off
+# and is lost. If it were fenced for that, the next command would hit its next boot, and so on forever. So a node is not
+# fenced while a command for an earlier boot is still running, and a node that is lost just as such a command ends gets
 # time to boot again. If it does not rejoin, it is fenced after all. The lengths of both waits are in
 # `arbitration/lost_node_waits`.
 

@@ -96,12 +96,12 @@ class GroupLayer:
         # nodes that have shared every view with this one since the last settlement
         self._together: set[NodeId] = set()
         self._rosters: dict[NodeId, dict[str, int]] = {}  # by node: the member ID in each group
-        self._changes = 0
+        self._changes = 0  # the joins and leaves so far in this view; part of a group view's ID
         self._sent: dict[int, _Submission] = {}
         self._last_token = 0
         self._outstanding_bytes = 0
         self._room_bytes = 0
-        self._turn = 0
+        self._turn = 0  # the round-robin counter for choosing the next client
 
     def update_names(self, names: Mapping[NodeId, str]) -> None:
         """Record nodes that were added or renamed. Names of removed nodes are kept, because a view may still contain

@@ -1,8 +1,9 @@
 """Builds the status output about arbiters, for the cluster status and for `quorate arbiters`.
 
 An arbiter is something other than a node that helps to decide which partition may continue. Depending on its kind, it
-grants a vote for the time of a lease, objects to a node, or postpones a failover. `Arbitration.states` holds this node's
-state for each arbiter that is polled: `heard` is the answer in effect, and `last` is the result of the latest poll.
+grants a vote for the time of a lease, objects to a node, or postpones a failover. `Arbitration.states` holds this
+node's state for each arbiter that is polled: `effective_verdict` is the answer in effect, and `last` is the result of
+the latest poll. A banner is a warning at the top of the status.
 """
 
 from __future__ import annotations

@@ -36,9 +36,9 @@ from quorate.model.ids import MILLISECOND
 from .cluster import KnownCluster
 from .engine_restarts import EngineRestarts
 
-# Last man standing: the electorate (the nodes that vote) shrinks and grows with the membership.
-# This module decides when the DC of a quorate partition logs the next change of the electorate. `core/quorum/last_man`
-# computes that change.
+# Last man standing: the electorate (the nodes that vote) shrinks and grows with the membership. `LastManStanding`
+# decides when the DC of a quorate partition logs the next change of the electorate. `core/quorum/last_man` computes
+# that change.
 
 
 VOTERS_TIMER = "arbitration-voters"
@@ -349,7 +349,7 @@ class ArbitrationInputs(ManagerPart):
         if objection := self.arbitration.self_fence_objection(self.arbiter_verdicts(now)):
             return [fx.StopNode(how="reboot", cause=f"an arbiter objects to this node ({objection})")]
         if rights.policy not in ("stop", "suicide"):
-            # an arbiter objects; with this policy the scheduler would not stop them
+            # An arbiter objects, and with this policy the scheduler would not stop the services.
             out += self._executor.stop_all(now)
         return out
 

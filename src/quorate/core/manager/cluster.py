@@ -1,8 +1,8 @@
-"""The state that the parts of one manager share: the cluster as this node currently knows it, and the outputs of the
-current event.
+"""The state that the parts (component state machines) of one manager share: the cluster as this node currently knows
+it, and the outputs of the current event.
 
-This module makes no decisions. Each part of the manager gets the `KnownCluster`, plus references to those other parts
-that it needs.
+The manager is a node's main cluster process. This module makes no decisions. Each part of the manager gets the
+`KnownCluster`, plus references to those other parts that it needs.
 """
 
 from __future__ import annotations

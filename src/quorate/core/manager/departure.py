@@ -1,11 +1,11 @@
 """Shuts this node down: how it leaves the cluster when it is asked to stop.
 
-Normally the node logs a shutdown request, and the DC lets it go once its services have stopped. If there can be no DC,
-the node stops its services and leaves on its own. Services that are unmanaged or in maintenance keep running. If the
-node is not let go within `shutdown-escalation`, it leaves anyway.
+Normally the node logs a shutdown request, and the DC allows it to leave ("lets it go") once its services have stopped.
+If there can be no DC, the node stops its services and leaves on its own. Services that are unmanaged or in maintenance
+keep running. If the node is not let go within `shutdown-escalation`, it leaves anyway.
 
-A node whose services keep running must first be released from its promise to self-fence (rule 6 of
-docs/decisions/0500-self-fencing-promises.md).
+A node whose services keep running must first be released from its promise, its guarantee to self-fence within a known
+time once it is cut off (rule 6 of docs/decisions/0500-self-fencing-promises.md).
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ class Departure(ManagerPart):
         self._awaits_release = False  # the shutdown request waits for the release from the promise
         self._goes_by: int | None = None  # set once the node is let go: the latest time to leave, in ns
         self._signal: entries.StopSignal | None = None  # the signal that asked for the stop
-        # `is_wanted`: this manager was asked to stop. `has_gone`: it was let go and has left.
+        # `is_stop_requested`: this manager was asked to stop. `has_left`: it was let go and has left.
         self.is_wanted = self.has_gone = False
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
@@ -146,7 +146,8 @@ class Departure(ManagerPart):
 
     def _leave_alone(self, now: int) -> None:
         """Stop the managed services and leave without the DC's permission."""
-        spared = self.unmanaged_services()  # the other nodes do not know of these, so an armed watchdog fires
+        # The other nodes do not know of these services, so an armed watchdog will fire.
+        spared = self.unmanaged_services()
         save_facts = self._restart_facts.save_at_exit(is_expected=True, spared=spared)
         stop_after_success = fx.StopNode(
             how="left", cause="asked to stop; nobody can let this node go", is_emptied=not spared

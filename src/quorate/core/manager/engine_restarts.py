@@ -44,7 +44,7 @@ class EngineRestarts:
 
     def __init__(self) -> None:
         self.names: tuple[str, ...] = ()  # the nodes that are spared now
-        self.version = 0  # grows whenever `names` changes
+        self.version = 0  # grows whenever `spared_nodes` changes
         self.latest: dict[str, int] = {}  # until when each is spared if the signs keep coming, in ns
         self._engines: dict[str, _Engine] = {}
 
@@ -76,7 +76,9 @@ class EngineRestarts:
         )
 
     def refresh(self, presences: Mapping[str, Presence], grace_ns: int, now: int) -> int | None:
-        """Update `names` and `latest`. Return the time of the next check, or None if no node is spared."""
+        """Update `spared_nodes` and `latest_deadlines`. Return the time of the next check, or None if no node is
+        spared.
+        """
         for name, engine in list(self._engines.items()):
             presence = presences.get(name, Presence.UNSEEN)
             if presence is Presence.LOST and engine.lost_at is None:

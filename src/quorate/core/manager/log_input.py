@@ -1,7 +1,7 @@
-"""Two parts of the manager that work directly with the replicated log.
+"""Two parts of the manager (the node's main cluster process) that work directly with the replicated log.
 
 `LogInput` passes the events of the engine (the membership and messaging process) and of the disk to the log.
-`OwnerNotes` records which node runs which services at each entry.
+`OwnerRecorder` records which node runs which services at each entry.
 """
 
 from __future__ import annotations

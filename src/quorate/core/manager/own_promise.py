@@ -54,7 +54,7 @@ class OwnPromise(ManagerPart):
         self._arbitration = arbitration
         self._settings = settings
         self._desired = NOTHING
-        # The cache of `_choose`: its key, the desired promise, and the assumed promise.
+        # The cache of `_choose_promises`: its key, the desired promise, and the assumed promise.
         self._chosen: tuple[tuple[object, ...], Promise, Promise] = (
             (),
             NOTHING,
@@ -195,7 +195,7 @@ class OwnPromise(ManagerPart):
         is_compatible = cluster.options.failover_time_ms == COMPATIBLE
         if not table.is_stated and (is_compatible or not self._all_know_promises()):
             return []
-        # a member could not read a statement, and waits only for the assumed time
+        # A member of an older release could not read a statement, and waits only for the assumed time.
         if cluster.log.members_older_than(PROMISES):
             self._desired = assumed
             return []

@@ -1,4 +1,5 @@
-"""Restores what a manager knows from before its start, and saves what the next manager will need.
+"""Restores what a manager (a node's main cluster process) knows from before its start, and saves what the next manager
+will need.
 
 There are two sources: the configuration on disk (`restore`), and the "facts" that a previous manager saved during the
 same boot (`RestartFacts`), such as which nodes are lost or fenced and which services may be running here.

@@ -1,4 +1,5 @@
-"""Routes events: lists which parts of the manager receive an event, and in which order.
+"""Routes events: lists which parts (component state machines) of the manager, a node's main cluster process, receive an
+event, and in which order.
 
 Each part declares its own events and timers (`core/parts`), so only the order is decided here. It is the same for all
 events, and the parts' effects follow it. A recording therefore replays exactly only as long as the order is unchanged.

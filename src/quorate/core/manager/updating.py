@@ -57,7 +57,8 @@ class Updating(ManagerPart):
         self._is_due = False  # check again even if the inputs are unchanged
         self._step: tuple[object, ...] = ()  # identifies the current step, to time it
         self._step_since = 0
-        self._written = (-1, 0)  # the serial that the last written step follows, and when it was written
+        # the serial of the state that the last written step succeeds, and when that step was written
+        self._written = (-1, 0)
         self._number = 0
         # identifies the last reported step; None before the first check
         self._told: tuple[object, ...] | None = None
@@ -190,8 +191,8 @@ class Updating(ManagerPart):
         return [fx.SetTimer(name=TIMER, at=now + RETRY_NS), *self._write(updates, None, now)]
 
     def _change(self, request: str, after: Updates | None) -> entries.Change:
-        """Return the CIB change that stores `after` with the next serial. If `after` is None, the change deletes the
-        property set.
+        """Return the CIB change that stores `next_state` with the next serial. If `next_state` is None, the change
+        deletes the property set.
         """
         cluster = self._cluster
         if after is None:

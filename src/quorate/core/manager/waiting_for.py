@@ -315,7 +315,7 @@ class WaitingFor(ManagerPart):
         cluster = self._cluster
         electorate, presences = cluster.electorate, cluster.state.presences
         arbiter_verdicts = self._arbitration.status(now)
-        # these count only for the former settings
+        # The votes of leaving arbiters count only under the former settings.
         leaving = arbiter_verdicts.leaving if electorate.former is not None else 0
         votes = self._arbitration.facts.votes + arbiter_verdicts.granted - leaving
         count = say("manager.votes-here", votes=votes, needed=electorate.needed)

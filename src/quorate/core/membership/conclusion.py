@@ -5,7 +5,7 @@ run is one incarnation of a node's engine.
 
 For each old view that members come from, this module determines the *cut* (the highest number up to which those members
 together hold every block), which member can supply which blocks, and which members go through the change together. It
-also merges the high-water marks of submissions and chooses the protocol version.
+also merges the high-water marks ("marks") of submissions and chooses the protocol version.
 
 A member installs the new view only after it has delivered its old view exactly up to the cut. Two members that move
 from the same view to the same next view have therefore delivered the same messages, and a submission that any member

@@ -272,9 +272,9 @@ def configuration_of(agreed: Agreed, node: NodeId) -> EngineConfiguration:
 
 
 def next_configuration(present: EngineConfiguration, agreed: Agreed) -> EngineConfiguration:
-    """Return the configuration that follows `present` under the agreed settings, keeping the limits of `present`.
+    """Return the configuration that follows `current` under the agreed settings, keeping the limits of `current`.
 
-    Return `present` itself if nothing that matters to the engine differs. Raises as `configuration_of`.
+    Return `current` itself if nothing that matters to the engine differs. Raises as `configuration_of`.
     """
     if agreed.cluster != present.cluster:
         raise NotForThisNode(

@@ -40,7 +40,8 @@ from .path_mtu import PathMtu
 from .steadiness import CALM_AFTER_INSTABILITY_NS, CALM_NS, Steadiness
 
 BEATS_TO_PROVE = 3
-SUSPECT_BEATS = 3
+SUSPECT_BEATS = 3  # a link that is silent for this many heartbeat intervals is suspect
+# a link that was up for this many token timeouts is stable, so its loss restarts the flap count
 STEADY_TOKENS = 60
 NO_CARRIER_BEATS = 2
 REMOVED = "not in the settings any more"
@@ -65,14 +66,14 @@ class PeerLink(msgspec.Struct):
     is_suspect: bool = False  # silent for a few beats, so other links are preferred
     heard_at: int = 0
     proving_since: int = 0  # the start of the probation; -1 if the link needs none
-    beats: int = 0
+    beats: int = 0  # the heartbeats counted during the probation
     flaps: int = 0  # the number of losses in quick succession
     flaps_before: int = 0  # `flaps` without the last loss, which may turn out to be the peer's fault
     up_since: int = 0
     heard_there: bool = False  # the peer reports that it hears us on this link
     one_way_since: int = 0
-    received: int = 0
-    lost: int = 0
+    received: int = 0  # packets received
+    lost: int = 0  # heartbeats that were lost
     beat_number: int = 0
     large_lost: int = 0  # consecutive large beats that were lost while all others arrived
     loses_large_there: bool = False  # the peer misses large beats on this link, perhaps ours

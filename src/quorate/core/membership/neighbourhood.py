@@ -39,7 +39,7 @@ class Neighbourhood:
         self._detector = detector
         self._token_ns = token_ns
         self._direct: dict[int, _PeerReport] = {}
-        # like `_direct`, but also with the peers that were lost less than a token ago
+        # like `_direct_reports`, but also with the peers that were lost less than a token ago
         self._reporters: dict[int, _PeerReport] = {}
         self._shunned: dict[int, int] = {}  # by node: the time until which it is shunned
         self._set_aside: set[int] = set()  # a subset of the shunned nodes; used only for membership tests
@@ -69,7 +69,7 @@ class Neighbourhood:
         changed = (
             direct is None or direct.hearing is not hearing or (direct.beat.flags ^ beat.flags) & FLAGS_OF_NODE != 0
         )
-        # then relayed reports do not matter
+        # If this node hears all others, relayed reports do not matter.
         hears_all = len(self._detector.heard_peers) + 1 >= self._node_count
         if changed or not (hears_all or (previous is not None and _has_same_relayed_reports(previous.beat, beat))):
             self.version += 1
@@ -144,7 +144,7 @@ class Neighbourhood:
         return hearings
 
     def _relayed_hearings(self, known: frozenset[int]) -> dict[int, Hearing]:
-        """Return the latest relayed report about each node that is not in `known`."""
+        """Return the latest relayed report about each node that is not in `known_nodes`."""
         reported: dict[int, Hearing] = {}
         for peer, reporter in sorted(self._reporters.items(), key=lambda item: (item[1].at, item[0])):
             beat = reporter.beat
@@ -230,13 +230,14 @@ class Hearing(msgspec.Struct, frozen=True):
     hears: frozenset[int]  # the nodes that it hears, excluding itself
     view: ViewKey
     is_rejoining: bool = False  # it is resuming from a pause
-    since: int = 0  # the counter of the view in which it joined its current companions; 0 if it has no view
+    # the counter of the view in which it joined the other current members; 0 if it has no view
+    since: int = 0
 
 
 def wanted_members(me: int, hearings: Mapping[int, Hearing], configured: int) -> tuple[int, ...]:
-    """Return the sorted members of the clique that contains `me`.
+    """Return the sorted members of the clique that contains the node `own_id`.
 
-    `hearings` must include `me`. `configured` is the total number of configured nodes.
+    `connectivities` must include `own_id`. `node_count` is the total number of configured nodes.
     """
     nodes = tuple(sorted(hearings))
     search = _CliqueSearch(nodes, hearings, configured)

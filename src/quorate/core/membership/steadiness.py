@@ -1,6 +1,6 @@
 """The adaptive timeout of one link to one peer, based on how regularly its packets arrive.
 
-The timeout starts at the whole token (the configured failure detection timeout). It is kept at `MARGIN` times the
+The timeout starts at the whole token (the configured failure detection timeout). It is kept at `GAP_FACTOR` times the
 longest gap between two packets or more: a longer gap raises it at once, by doubling. It is halved after a calm period,
 in which there was no gap that the halved timeout would not tolerate.
 

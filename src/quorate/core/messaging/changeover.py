@@ -30,7 +30,7 @@ LATE_NS = 10 * SECOND  # after this time, the nodes that delay a change are repo
 
 
 class Changeover:
-    """Tracks a change of settings. `present` is the configuration to use now, and `target` is the newest one."""
+    """Tracks a change of settings. `current` is the configuration to use now, and `target` is the newest one."""
 
     def __init__(self, configuration: EngineConfiguration) -> None:
         self.target = self.present = configuration
@@ -64,7 +64,7 @@ class Changeover:
         self._recompute_present()
 
     def update_pace(self, tokens_ms: Iterable[int]) -> bool:
-        """Record the tokens that the peers use, and return whether `present` has changed."""
+        """Record the tokens that the peers use, and return whether `current` has changed."""
         peer_tokens = tuple(sorted(set(tokens_ms)))
         if peer_tokens == self._peer_tokens_ms:
             return False
@@ -72,11 +72,11 @@ class Changeover:
         return self._recompute_present()
 
     def proceed(self, late: Collection[NodeId], in_use: Collection[int], now: int) -> bool:
-        """Advance the changeover. Return True if a step has finished, in which case the caller must adopt `present`
+        """Advance the changeover. Return True if a step has finished, in which case the caller must adopt `current`
         again.
 
-        `late` are the peers that are heard and delay the change. `in_use` are the members of the current view and of
-        any view that may follow it.
+        `late_peers` are the peers that are heard and delay the change. `nodes_in_use` are the members of the current
+        view and of any view that may follow it.
         """
         if self._former is not None:
             if late:
@@ -103,7 +103,7 @@ class Changeover:
         return True
 
     def _recompute_present(self) -> bool:
-        """Recompute `present`, and return whether it has changed."""
+        """Recompute `current`, and return whether it has changed."""
         tokens = [self.target.shortest_ms, *self._peer_tokens_ms]
         if self._former is not None:
             configuration = merge_configurations(self._former, self.target)

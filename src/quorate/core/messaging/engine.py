@@ -49,7 +49,7 @@ from quorate.model.settings.agreed import Agreed, AgreedError
 
 ENGINE_NAME = "heartbeat"
 GOODBYE_COPIES = 3
-ECHOES_MAX = 4
+ECHOES_MAX = 4  # the most peers whose timestamps one heartbeat echoes
 LARGE_LOST = 3  # this many large beats lost in a row are not ordinary packet loss
 FIELD_CHARACTERS_MAX = 200
 SETTINGS_RESEND_NS = SECOND  # between two transmissions of the settings to a peer that has older ones
@@ -80,7 +80,7 @@ class HeartbeatEngine:
         self._stopped = False
         self._last_now = 0
         self._beat_numbers: dict[int, int] = {}  # by link number
-        self._beat_at: dict[int, int] = {}
+        self._beat_at: dict[int, int] = {}  # when the last heartbeat was sent, by link number
         self._beat_wanted = False
         self._beats_at = 0
         self._consider_wanted = False
@@ -458,7 +458,8 @@ class HeartbeatEngine:
 
     def _on_link_changes(self, changes: list[LinkChange], now: int) -> None:
         for change in changes:
-            # sending works again, so report the next send error at once: two nodes use it to decide who fences first
+            # Sending works again, so report the next send error at once: a two-node cluster uses it to decide which
+            # node fences first.
             if change.up:
                 self._diagnosed_at.pop(("send-error", None, change.link), None)
             self._outbox.report(
@@ -565,7 +566,8 @@ class HeartbeatEngine:
         try:
             agreed = Agreed.parse(zlib.decompress(packet.agreed).decode())
         except (zlib.error, AgreedError, UnicodeDecodeError):
-            # from a newer release; the peer will resend them, and this node's file must be updated by hand
+            # The settings come from a newer release. The peer will resend them, and this node's file must be updated by
+            # hand.
             return
         if agreed.epoch > self._changeover.target.epoch:
             self._outbox.to_manager(group.SettingsHeard(agreed=agreed))

@@ -136,6 +136,7 @@ class StoreCounter(msgspec.Struct, frozen=True):
     is_used: bool = True
 
 
+# The effects that send no packet.
 Local = Union[SetTimer, CancelTimer, ToManager, StoreCounter, EngineReport]
 Effect = Union[SendPacket, Local]
 

@@ -22,7 +22,7 @@ from quorate.model.ids import SECOND, NodeId
 
 TIMER = "mtu"
 SEARCH_AGAIN_NS = 5 * SECOND
-LARGE_BEATS_TO_SUSPECT = 2  # missing in a row
+LARGE_BEATS_TO_SUSPECT = 2  # this many large heartbeats missing in a row make a path suspect
 _SIZES = 1 << 16  # a probe's nonce holds the number of its search and its size
 
 

@@ -1,8 +1,11 @@
 """The data structures behind the total order of messages in one view (agreed member list).
 
+`OrderedDelivery` uses them in the engine, the node's messaging layer. The messages come from the manager, the node's
+cluster manager process, which labels each with a token so that it can match the outcome.
+
 Messages are packed or split into blocks, and the view's coordinator gives each block one number. A block is *stable*
-once all members have received it. `OrderLog` holds a member's numbered blocks, `Sequencer` assigns the numbers on the
-coordinator, and `SubmissionQueue` holds the messages that wait to be ordered.
+once all members have received it, and *bulk* if it has low priority. `OrderLog` holds a member's numbered blocks,
+`Sequencer` assigns the numbers on the coordinator, and `SubmissionQueue` holds the messages that wait to be ordered.
 
 This module decides the numbering, which blocks are missing or stable, and which sender is next. It does not decide when
 a view begins and ends (core/membership), or what delivery involves (`OrderedDelivery`).
@@ -21,7 +24,7 @@ import msgspec
 from quorate.model.engine import wire
 from quorate.model.engine.wire import VERSION_OLDEST, Block, ViewKey
 
-RANGES_MAX = 16
+RANGES_MAX = 16  # the most ranges that `OrderLog.missing_ranges` returns
 # after this many other blocks a bulk block is served, or its sender would consider the coordinator unresponsive
 BULK_AFTER = 8
 
@@ -98,6 +101,7 @@ class Sequencer:
     """The coordinator's state: it queues submitted blocks, numbers them, and tracks acknowledgements."""
 
     def __init__(self, members: Iterable[int], window: int, submit_window: int, window_bytes: int) -> None:
+        # the highest block number that each member has acknowledged
         self.acked = {member: 0 for member in sorted(members)}
         self.acked_at = {member: 0 for member in self.acked}
         self._streams = {member: _Stream() for member in self.acked}
@@ -108,10 +112,13 @@ class Sequencer:
         self._submit_window = submit_window
         self._sizes: deque[int] = deque()  # the sizes of the blocks that are not stable yet
         self._unstable_bytes = 0
-        self.top = 0
+        self.top = 0  # the highest number assigned so far
         self.stable = 0
 
     def submit(self, sender: int, first: int, blocks: Iterable[Block], bulk: bool) -> None:
+        """Queue a sender's blocks, whose stream numbers start at `first`. Drop duplicates and blocks that are too far
+        ahead.
+        """
         stream = self._streams.get(sender)
         if stream is None:
             return
@@ -179,7 +186,7 @@ ITEM_OVERHEAD_BYTES = 5
 
 class _Submission(msgspec.Struct):
     number: int
-    token: int | None  # None if its manager has left
+    token: int | None  # identifies the submission to the manager; None if that manager has left
     payload: bytes
     bulk: bool
 
@@ -232,8 +239,8 @@ class SubmissionQueue:
     def begin_view(self, mark: int) -> list[int]:
         """Requeue all undelivered submissions for a new view, and return the tokens of those that are lost.
 
-        A submission is lost if its number is at most `mark`, the merged high-water mark, because some member may have
-        delivered it.
+        A submission is lost if its number is at most `high_water_mark`, which is merged from the states of all members,
+        because some member may have delivered it.
         """
         self._waiting.extendleft(reversed(self._sent))
         self._sent.clear()

@@ -1,8 +1,10 @@
 """Totally ordered delivery of messages across successive views, and the record of which managers take part.
 
-A view is an agreed member list. This module decides what is sent, numbered, delivered and reported to the local manager
-within a view, how a view is closed (`freeze`, `state_packet`), and how the next one is installed (`prepare`,
-`complete`). core/messaging/rounds.py decides who is in a view and when it changes.
+This is part of the engine, the node's messaging layer. Its client is the manager, the node's cluster manager process. A
+view is an agreed member list, and a round is one attempt to agree on the next view. This module decides what is sent,
+numbered, delivered and reported to the local manager within a view, how a view is closed (`freeze`, `state_packet`),
+and how the next one is installed (`prepare`, `complete`). core/messaging/rounds.py decides who is in a view and when it
+changes.
 
 Messages are packed or split into blocks. The view's coordinator numbers the blocks (order.Sequencer) and multicasts
 them, and each member delivers them in that order as soon as there is no gap. A block is *stable* once all members have
@@ -13,7 +15,8 @@ Between `freeze` and `complete`, nothing is delivered, numbered or accepted, exc
 number of the old view, as given in the `Install` packet.
 
 A view is *narrow* while its traffic has to use a slow link, such as a serial line. A run is one incarnation of a node's
-engine.
+engine. A mark is the number of the last delivered submission of one run. Constants that end in `_TOKENS` are multiples
+of the token timeout.
 """
 
 from __future__ import annotations
@@ -37,23 +40,24 @@ ACK_EVERY_BLOCKS = 4
 # with fewer unstable blocks than this, the coordinator sends its own blocks before they are full
 COORDINATOR_UNSTABLE_FREE = 12
 MEMBER_OUTSTANDING_FREE = 4  # the same for a member, counting its outstanding blocks
-RESEND_PACKETS = 4
+RESEND_PACKETS = 4  # the most packets that a member resends at a time
 NARROW_WINDOW_BLOCKS = 16  # more blocks on a slow line would delay a view change by seconds
 NARROW_SUBMIT_BLOCKS = 8
 REPAIR_BLOCKS = 48  # the most blocks that are resent for one request
-BEYOND_MAX = 256
+BEYOND_MAX = 256  # the most blocks beyond a gap that a state packet lists
 AGREED_MAX = 16
-CLEAN_TOKENS = 10  # for this many tokens after a loss, large messages are split into small blocks
+CLEAN_TOKENS = 10  # for this many token timeouts after a loss, large messages are split into small blocks
 UNRESPONSIVE_TOKENS = 2  # a member that acknowledges nothing for this long, despite retransmissions, is unreachable
 UNRESPONSIVE_SLOW_TOKENS = 10  # the same if a slow line carries the messages
-# a coordinator that may be waiting for another member gets longer, so that it gives that one up first
+# A coordinator that may be waiting for another member gets a longer timeout, so that it times out that member before it
+# is timed out itself.
 BUSY_COORDINATOR_FACTOR = 2
 
 
 class GroupView(msgspec.Struct):
     """The view that this node is in."""
 
-    key: wire.ViewKey
+    key: wire.ViewKey  # (view counter, coordinator's node ID)
     runs: dict[int, int]  # the run of each node
     managers: dict[int, int]  # the incarnation of each node's manager, as agreed through the total order
     version: int  # the protocol version of the view's packets
@@ -83,21 +87,23 @@ class OrderedDelivery:
         self._previous: OrderLog | None = None
         self.sequencer: Sequencer | None = None
         self._marks: Marks = {}
+        # for each sender, the number of the submission that is being reassembled, and its fragments so far
         self._assembly: dict[int, tuple[int, list[bytes]]] = {}
-        self.manager = 0
+        self.manager = 0  # the incarnation of the local manager, or 0 if there is none
         self._answered_rounds: list[wire.ViewKey] = []  # rounds answered since the view began
-        self.since = 0  # the counter of the view in which this node joined its current companions
+        self.since = 0  # the counter of the view in which this node joined its current fellow members
         self.renewers: set[int] = (
             set()
             # peers that have shared every view with this node since it last had a manager; used only for membership tests
         )
         self.frozen = True
         self.is_narrow = False
+        # the `Install` packet that `prepare` has accepted and `complete` has not applied yet
         self.pending: wire.Install | None = None
         self._fetch_attempt = 0
         self._acked = 0
         self._ack_wanted = False
-        self._asked_gap_at = -1
+        self._asked_gap_at = -1  # the value of `log.received` when missing blocks were last requested
         self._lost_at: int | None = None  # when one of our blocks last had to be resent
         self._resend_gap = configuration.resend_ns
         self._resend_seen = (0, 0)
@@ -143,6 +149,7 @@ class OrderedDelivery:
         return self._configuration.fragment_large_bytes if is_allowed else 0
 
     def join(self, incarnation: int) -> None:
+        """Add the local manager to the group, replacing any earlier incarnation of it."""
         manager = (incarnation & wire.RUN_MASK) or 1
         if manager == self.manager:
             return
@@ -166,6 +173,7 @@ class OrderedDelivery:
         self.manager = 0
 
     def submit(self, request: group.Submit) -> None:
+        """Queue a message from the manager, or report it as lost at once if it cannot be accepted."""
         cause = None
         if not self.manager:
             cause = "left"
@@ -246,6 +254,7 @@ class OrderedDelivery:
 
     @property
     def _section(self) -> wire.Section | None:
+        """The part of the pending `Install` that describes how this node's current view ends, or None."""
         if self.pending is None or self.view is None:
             return None
         return next((s for s in self.pending.sections if s.view == self.view.key), None)
@@ -341,6 +350,7 @@ class OrderedDelivery:
 
     @property
     def is_member(self) -> bool:
+        """Whether the local manager has joined the current view."""
         return self.manager != 0 and self.view is not None and self.view.managers.get(self._me) == self.manager
 
     def _report_view(self, transitional: Iterable[int]) -> None:

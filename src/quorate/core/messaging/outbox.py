@@ -1,7 +1,8 @@
-"""Collects the effects of the engine's parts. It chooses links for packets, paces slow links, and tracks timers.
+"""Collects the effects (packets, timers, events) that the components of the engine, the node's messaging layer,
+produce.
 
-Control packets are sent on every link to a peer, except that large ones avoid slow links if there is a fast one. Other
-packets use the best link.
+It chooses links for packets, paces slow links, and tracks timers. Control packets are sent on every link to a peer,
+except that large ones avoid slow links if there is a fast one. Other packets use the best link.
 
 A link with `bytes_per_second` is paced here. Packets wait in order of priority, and only the newest heartbeat is kept.
 Packets beyond the limit are dropped, which is safe because receivers request missing blocks again.
@@ -36,8 +37,8 @@ from quorate.model.ids import SECOND, NodeId
 
 PACED_PACKETS_MAX = 64  # for each priority and slow link
 BURST_BYTES = 512
-SLOW_CONTROL_BYTES = 512
-REPEATS_TO_SUSPECT = 4
+SLOW_CONTROL_BYTES = 512  # a larger control packet avoids slow links
+REPEATS_TO_SUSPECT = 4  # after this many repeats of a large packet, its receiver is reported as lossy
 REPEATS_KEPT_MAX = 4096  # the most packets whose repeats are counted; then the counts are reset
 
 
@@ -105,6 +106,7 @@ class Outbox:
                 paced.link = link
 
     def take(self, now: int) -> list[Effect]:
+        """Return and clear the collected effects, including the paced packets that may be sent now."""
         for paced in self._paced.values():
             if paced.is_waiting:
                 self._effects += paced.take(now)

@@ -23,7 +23,7 @@ class HeartbeatRenewals:
     def __init__(self, delivery: OrderedDelivery) -> None:
         self._delivery = delivery
         self._echoed_at: dict[int, int] = {}
-        self._manager_at = 0
+        self._manager_at = 0  # when an echo last arrived while this node's manager was a member of the view
 
     def on_echo(self, peer: int, beat: wire.Beat, sent_at: int, now: int) -> None:
         """Count an echo, unless the peer is in another view or has agreed to leave this one.

@@ -31,11 +31,11 @@ WINDOW = 1024
 CANDIDATES_MAX = 4
 RETIRED_MAX = 8
 NONCE_LIFE_NS = 2 * SECOND
-CHALLENGE_GAP_NS = 20 * MILLISECOND
+CHALLENGE_GAP_NS = 20 * MILLISECOND  # the shortest interval between two challenges to one incarnation
 
 
 class PacketVerdict(msgspec.Struct, frozen=True):
-    """What the driver must do with an opened packet."""
+    """What the driver (the I/O loop around the engine) must do with an opened packet."""
 
     deliver: bool = False  # pass the packet to the engine
     answers: tuple[wire.Packet, ...] = ()  # packets to send back to the peer on the same link
@@ -81,10 +81,10 @@ class _Candidate(msgspec.Struct):
 
 
 class _Peer(msgspec.Struct):
-    admitted: int | None = None
+    admitted: int | None = None  # the incarnation whose packets are accepted
     windows: dict[int, ReplayWindow] = msgspec.field(default_factory=dict)  # by link number
     candidates: dict[int, _Candidate] = msgspec.field(default_factory=dict)  # by incarnation, oldest first
-    retired: list[int] = msgspec.field(default_factory=list)
+    retired: list[int] = msgspec.field(default_factory=list)  # earlier incarnations, oldest first
 
 
 class Gatekeeper:
@@ -138,7 +138,7 @@ class Gatekeeper:
         candidate = state.candidates.get(incarnation)
         if isinstance(packet, wire.ChallengeAnswer):
             if packet.is_of_mtu_probe:
-                return _DROP  # the peer has restarted during a search
+                return _DROP  # the peer has restarted during an MTU search
             if candidate is None or packet.nonce != candidate.nonce or now - candidate.made_at > NONCE_LIFE_NS:
                 return PacketVerdict(code="replay")
             del state.candidates[incarnation]

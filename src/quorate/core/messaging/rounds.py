@@ -36,16 +36,16 @@ from quorate.core.messaging.outbox import Outbox
 from quorate.model.engine import wire
 from quorate.model.ids import SECOND, NodeId
 
-COUNTERS_RESERVED = 1000
-# after this time, a node that has not adopted a change of nodes no longer blocks view changes
+COUNTERS_RESERVED = 1000  # how many view counter values each disk write reserves
+# after this time, a node that has not adopted a change to the list of nodes no longer blocks view changes
 TOGETHER_NS = 30 * SECOND
 
 
 class Candidacy(msgspec.Struct):
     """A round that this node leads, until all members have sent their states."""
 
-    round: wire.ViewKey
-    members: tuple[tuple[int, int], ...]
+    round: wire.ViewKey  # (view counter, candidate's node ID)
+    members: tuple[tuple[int, int], ...]  # (node ID, run) of each proposed member
     started_at: int
     states: dict[int, wire.StatePacket] = msgspec.field(default_factory=dict)
 
@@ -62,7 +62,9 @@ class Announcement(msgspec.Struct):
 
 
 class ViewChanges:
-    """One node's part of the view change protocol."""
+    """One node's part of the view change protocol. The engine (the node's messaging layer) passes packets and timers to
+    it.
+    """
 
     def __init__(
         self,
@@ -78,13 +80,13 @@ class ViewChanges:
         self._neighbourhood = neighbourhood
         self._delivery = delivery
         self._outbox = outbox
-        self._run = 0
+        self._run = 0  # identifies this incarnation of the engine
         self._started_at = 0
-        self.counter = 0
+        self.counter = 0  # the highest view counter seen so far
         self._stored = 0
         # the counter was stored in advance, and no effect has waited for that write yet
         self._stored_early = False
-        self.promised = wire.NO_KEY
+        self.promised = wire.NO_KEY  # the latest round that this node has proposed or answered
         self._candidacy: Candidacy | None = None
         self._announcement: Announcement | None = None
         self._wanted: tuple[int, ...] = ()
@@ -94,9 +96,9 @@ class ViewChanges:
         self._hurry = False  # propose without waiting for `hold_ns`
         self._paused_until = 0
         self._together_until = 0
-        # promised before a pause; its packets that waited in the sockets are obsolete
+        # the round that was promised before a pause; its packets that waited in the sockets are obsolete
         self._void_round = wire.NO_KEY
-        self.wants_reform = False
+        self.wants_reform = False  # this node asks for a new round even if the members are unchanged
         self._disagree_since: dict[int, int] = {}
         # candidates that have failed to propose since the last view; used only for membership tests
         self._idle: set[int] = set()
@@ -149,6 +151,7 @@ class ViewChanges:
             self._waiting_since = now
 
     def _members(self) -> tuple[tuple[int, int], ...]:
+        """Return (node ID, run) for each desired member."""
         return tuple((n, self._run if n == self._me else self._detector.peers[NodeId(n)].run) for n in self._wanted)
 
     def _is_change_due(self, now: int) -> bool:
@@ -182,7 +185,7 @@ class ViewChanges:
             return
         if self._delivery.pending is not None and self.promised[1] == self._me:
             if now - self._wanted_since < self._configuration.answer_ns:
-                return  # our own Install lacks blocks that are being fetched
+                return  # this node's own Install lacks blocks, which are being fetched
         due = self._proposal_due(now)
         if due is None:
             return
@@ -409,10 +412,10 @@ class ViewChanges:
             self._outbox.store_counter(self._stored, is_used=not margin)
 
     def on_stall(self, gap: int, now: int) -> None:
-        """Handle a stall in which this node did nothing for `gap` ns, which is more than half a token (the failure
-        detection timeout).
+        """Handle a stall in which this node did nothing for `gap_ns`, which is more than half the token timeout (the
+        failure detection timeout).
 
-        Other nodes may have declared it lost. If the gap exceeds a whole token, they certainly have.
+        Other nodes may have declared it lost. If the stall exceeds the whole token timeout, they certainly have.
         """
         self._paused_until = now + self._configuration.proving_ns_max + self._configuration.pause_window_ns
         if gap > self._configuration.token_ns:

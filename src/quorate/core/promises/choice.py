@@ -22,11 +22,12 @@ from quorate.model.values import is_true
 
 from .feeding import WATCHDOG_MS
 
-FRESH_TOKENS = 2
-FRESH_MS_MIN = 2_000  # a grant is renewed once a second, regardless of the token
+FRESH_TOKENS = 2  # a renewal counts as fresh for this many token timeouts
+FRESH_MS_MIN = 2_000  # an arbiter's grant is renewed once a second, regardless of the token timeout
 WATCHDOG_MS_MIN = 2_000
 WATCHDOG_AGENT = "fence_watchdog"  # Pacemaker's device that represents the watchdogs of the nodes in its list
-_DETECTION_TOKENS = 4  # a release without promises has noticed by then that it is cut off
+# after this many token timeouts, a software release without promises has noticed that it is cut off
+_DETECTION_TOKENS = 4
 
 
 class Timing(msgspec.Struct, frozen=True, kw_only=True):
@@ -35,9 +36,9 @@ class Timing(msgspec.Struct, frozen=True, kw_only=True):
     token_ms: int
     watchdog_ms: int  # the configured timeout; 0 if the nodes have no watchdog
     arbiters: tuple[Arbiter, ...]
-    stall_ms: int
-    grace_ms: int
-    engine: str
+    stall_ms: int  # how long the manager may hang before it counts as stalled
+    grace_ms: int  # the grace period: how long the other nodes wait for an absent manager to return
+    engine: str  # the name of the messaging layer, such as "corosync"
     shares_quorum: bool  # each of two partitions may have quorum (two_node)
 
     @property
@@ -48,7 +49,9 @@ class Timing(msgspec.Struct, frozen=True, kw_only=True):
         return max(FRESH_MS_MIN, FRESH_TOKENS * self.token_ms) * (2 if self.engine == "corosync" else 1)
 
     def fresh_ms_under(self, owed: Promise) -> int:
-        """Return how long a renewal is fresh while the node owes this promise, which may date from a shorter token."""
+        """Return how long a renewal is fresh while the node is bound by the promise `owed`, which may date from a
+        shorter token timeout.
+        """
         return max(FRESH_MS_MIN, owed.off_ms - WATCHDOG_MS) if 0 < owed.off_ms < self.shortest_off_ms else self.fresh_ms
 
     @property
@@ -68,7 +71,8 @@ class Timing(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def shortest_failover_ms(self) -> int:
-        """The lowest value of `failover-time` that the token and a watchdog allow, rounded up to whole seconds."""
+        """The lowest value of `failover-time` that the token timeout and a watchdog allow, rounded up to whole seconds.
+        """
         return -(-failover_ms(self.shortest_off_ms, self.token_ms, self.drift_ppm) // 1_000) * 1_000
 
 

@@ -28,13 +28,15 @@ WATCHDOG_MS = 5_000  # the watchdog timeout in the shortest promise that a node 
 
 
 class Verdict(enum.Enum):
+    """What the feeder must do now."""
     FEED = "feed"
-    STARVE = "starve"
+    STARVE = "starve"  # stop feeding the watchdog, so that it resets the node in time
     SELF_FENCE = "self-fence"
 
 
 def last_renewal(terms: FeederTerms, renewals: Renewals, now: int) -> int:
-    """Return the latest time since which a majority of every electorate has answered, or 0 if there is none.
+    """Return the latest time since which a majority of every electorate (set of voters) has answered, or 0 if there is
+    none.
 
     Heartbeats count only until the grace period of an absent manager is over, because the other nodes then regard this
     node as lost.
@@ -78,8 +80,11 @@ def watchdog_timeout_ms(promise: Promise, fresh_ms: int, configured_ms: int, exp
 
 
 class Enforcer:
-    """Enforces one node's promise. At each check, call `choose`, set the watchdog's timeout, call `enforce`, and act on
-    `verdict`.
+    """Enforces one node's promise.
+
+    At each check, call `choose_promise`, set the watchdog's timeout, call `enforce`, and act on `verdict`. The *terms*
+    are the manager's instructions to the feeder: the requested and the owed promise, the voting rules, and whether
+    services are running.
     """
 
     def __init__(self, former: FeederState | None = None) -> None:
@@ -139,8 +144,8 @@ class Enforcer:
         return self._countdown_start(terms) + min(off_ms, terms.owed.off_ms or off_ms) * MILLISECOND
 
     def _countdown_start(self, terms: FeederTerms) -> int:
-        """Return the time of the last renewal or, if services were found long after it, of that discovery, so that they
-        get the full time to stop.
+        """Return the time of the last renewal. If running services were discovered long after it, return the time of
+        that discovery instead, so that they get the full time to stop.
         """
         return terms.found_at if terms.found_at > self.renewed_at + terms.fresh_ms * MILLISECOND else self.renewed_at
 
@@ -168,8 +173,8 @@ class Enforcer:
 def start_refusal(terms: FeederTerms, renewals: Renewals, feeder: FeederState | None, now: int) -> Sentence | None:
     """Return the reason why no service may be started or promoted now, or None if one may.
 
-    The driver calls this after it has given `terms` to the feeder, and right before it runs the agent. A manager that
-    hung after its decision therefore cannot start anything late.
+    The manager's I/O loop calls this after it has given `terms` to the feeder, and right before it runs the agent. A
+    manager that hung after its decision therefore cannot start anything late.
     """
     if not terms.owed.off_ms:
         return None

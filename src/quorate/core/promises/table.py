@@ -18,25 +18,28 @@ FORMAT = 1  # docs/upgrade.md, "What is stored"
 
 Term = tuple[
     int, int
-    # identifies a period of quorum: the epoch number of the last majority, and the token of the arbiter's grant that it
-    # needed
+    # A period of quorum: the epoch number of the last majority, and the fencing token of the external tie-breaker's
+    # (arbiter's) grant that it needed.
 ]
 
 
 class PromiseTable(msgspec.Struct, kw_only=True):
-    """One node's table."""
+    """One node's copy of the promises of all nodes, together with the promise by which it is bound itself."""
 
     format: int = FORMAT
+    # the latest promise of each node, by node name
     records: dict[str, PromiseRecord] = msgspec.field(default_factory=dict)
     expired: dict[str, Term] = msgspec.field(
         default_factory=dict
     )  # the term in which each node was last presumed off because its promise had expired
     trusted_lineage: int = (
-        # the highest lineage with which this node may acquire a grant: a majority's, or one that the arbiters confirmed
+        # The highest lineage (comparable to a Raft term) with which this node may acquire an arbiter's grant: one that
+        # a majority had, or one that the arbiters confirmed.
         0
     )
     owed: Promise = NOTHING  # the strongest promise of this node that another node may still rely on
-    is_stated: bool = False  # this node has announced `owed`, so a change of options alone does not release it
+    # this node has announced `owed`, so a change of options alone does not free it from that promise
+    is_stated: bool = False
 
     def merge(self, other: PromiseTable) -> None:
         """Adopt the entries of another node's table that are newer."""
@@ -47,6 +50,7 @@ class PromiseTable(msgspec.Struct, kw_only=True):
             self.expire(node, term)
 
     def expire(self, node: str, term: Term) -> None:
+        """Record that the node's promise expired in `term`, unless a later term is already recorded."""
         self.expired[node] = max(term, self.expired.get(node, term))
 
     @property

@@ -112,8 +112,8 @@ def leaving_arbiters(agreed: Agreed) -> frozenset[str]:
 
 
 def begin_change(present: Agreed, following: Agreed) -> Agreed:
-    """Return the first step of a change from `present` to `following`. Nodes that have never joined are marked as
-    awaited.
+    """Return the first step of a change from `current_settings` to `next_settings`. Nodes that have never joined are
+    marked as awaited.
     """
     known = {node.name for node in present.nodes} - set(present.awaited)
     return msgspec.structs.replace(
@@ -151,7 +151,7 @@ def revert_change(step: Agreed) -> Agreed:
 
 
 def change_refusal(present: Agreed | None, following: Agreed) -> Said:
-    """Return the reason why `following` cannot follow `present`, or "" if it can."""
+    """Return the reason why `next_settings` cannot follow `current_settings`, or "" if they can."""
     if present is None:
         is_first = following.epoch == 1 and following.former is None and bool(following.identity)
         return "" if is_first else say("refusals.settings-too-early")

@@ -1,11 +1,12 @@
-"""Comparison of the nodes' files while no settings have been agreed yet.
+"""Compares the nodes' quorate.toml files while the cluster has not agreed on shared settings yet.
 
-Each node then counts votes by its own quorate.toml. Two nodes that differ in cluster name, nodes, votes, quorum options
-or arbiters may each find a majority, so together they get no permission that depends on one. Links and timeouts grant
-no permission and may differ. A node that has met such a node remembers it and informs every node that it meets, because
-the other node may be acting on its own count until it returns with a matching file or is off. This module decides
-whether the files differ. Each node's settings come from its hello message. Released versions send only a digest there,
-and are not compared.
+Each node then counts votes by its own file. Two nodes that differ in cluster name, nodes, votes, quorum options or
+arbiters (external tie-breakers) may each find a majority, so together they get no permission that depends on one. Links
+and timeouts grant no permission and may differ. A node that has met such a node remembers it and informs every node
+that it meets, because the other node may be acting on its own count until it returns with a matching file or is off.
+
+This module decides whether the files differ. Each node's settings come from its hello, the message that nodes exchange
+when the membership changes. Released versions send only a digest there, and are not compared.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ def voting_settings(file: Agreed) -> str:
 
 
 def collect_counts(hellos: Mapping[str, Hello]) -> Counts:
-    """Return the voting settings of each member of a view, and those that the members have heard earlier from other
+    """Return the voting settings of each current member, and those that the members have received earlier from other
     nodes.
 
     The result depends only on the hello messages, so it is the same on all members.

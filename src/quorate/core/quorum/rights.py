@@ -39,21 +39,20 @@ import msgspec
 from quorate.core.events import Rights
 from quorate.core.quorum.conditions import Presence, blocks_takeover
 
-# The arbiters' answers, as far as they affect permissions, are a plain value that can be printed, compared and
-# enumerated.
 
 
 class ArbiterAnswers(msgspec.Struct, frozen=True, kw_only=True):
-    """The answers that the arbiters have given to this partition.
+    """The answers that the arbiters have given to this partition, as far as they affect permissions.
 
-    The grace period begins when a partition that had quorum loses a member. Only during that period can the permission
-    to keep services outlast the votes.
+    This is a plain value that can be printed, compared and enumerated. The grace period begins when a partition that
+    had quorum loses a member. Only during that period can the permission to keep services outlast the votes.
     """
 
     granted: int = 0  # votes of the arbiters whose grant this partition holds
     # during a settings change, the part of `granted` from arbiters that only the old settings have
     leaving: int = 0
-    coming: int = 0  # the same for arbiters that only the new settings have
+    # during a settings change, the part of `granted` from arbiters that only the new settings have
+    coming: int = 0
     awaited: int = 0  # votes of the arbiters that have not answered in this view
     objections: tuple[str, ...] = ()  # vetoing arbiters that object or are silent, as "name:cause"
     # vetoing arbiters that have not answered in this view, during the grace period
@@ -176,17 +175,17 @@ class QuorumFacts(msgspec.Struct, frozen=True, kw_only=True):
 
     # the status of each node of the electorate; a missing node counts as unseen
     presences: Mapping[str, Presence]
-    seen_all: bool  # some member has been in a view with all nodes since it started
-    synced: bool
+    seen_all: bool  # some member has been in a view (agreed member list) with all nodes since it started
+    synced: bool  # the replicated state has been synchronized
     writable: bool  # the log can commit configuration entries
-    policy: str
-    vetoed: bool = False  # by the engine's own quorum
+    policy: str  # the no-quorum-policy
+    vetoed: bool = False  # the engine's own quorum calculation denies quorum
     disputed: bool = False  # nodes that may be active count votes by different files
     # the others may have formed a cluster on another engine, and this node has not checked there yet
     seeks_engine: bool = False
     # all nodes are changing engine and this node's has not stopped yet, so the others may be ahead
     awaits_engine: bool = False
-    standing: ArbiterAnswers = NO_ARBITER_ANSWERS  # the arbiters' answers
+    standing: ArbiterAnswers = NO_ARBITER_ANSWERS
 
 
 def present_votes(electorate: Electorate, presences: Mapping[str, Presence]) -> int:

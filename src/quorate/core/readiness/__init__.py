@@ -1,8 +1,9 @@
 """Compares the facts that nodes report about a service (`model/readiness`), to find what would keep it from starting on
 each node.
 
-The module does no I/O. The node where the service runs is the *reference*, because the service is known to work there.
-A `Lack` is one problem found on a node.
+This is the readiness check of a failover drill, hence the `drill.` message codes. The module does no I/O. The node
+where the service runs is the *reference*, because the service is known to work there. A `Lack` is one problem found on
+a node.
 
 Most facts must be equal, and a difference is a problem of the other node. Some facts, such as a missing library, are
 reported only when something is wrong. Others need their own rule (`special`): file contents, user IDs, ports and
@@ -25,7 +26,7 @@ from quorate.model.state.drills import Lack
 from .special import SPECIAL, ComparedService, is_created_at_runtime
 
 Severity = Literal["error", "warning"]
-Facts = dict[tuple[str, str], Fact]
+Facts = dict[tuple[str, str], Fact]  # by (kind, name)
 FOLLOW_UP_FACTS_MAX = 400  # per node, because the follow-up questions travel in one message
 FOLLOW_UP_KINDS = ("path", "user", "group", "host", "locale")
 

@@ -116,7 +116,11 @@ def _check_contents(pair: ComparedService) -> Problems:
 
 
 def _first_difference(own: str, other: Fact | None) -> int:
-    """Return the number of the first line of `own` that differs from the other file, or 0 if that is unknown."""
+    """Return the number of the first line of the node's file that differs from the reference's, or 0 if that is
+    unknown.
+
+    Each file is given as a list of "line number:digest" entries.
+    """
     if not own or other is None:
         return 0
     mine, theirs = (

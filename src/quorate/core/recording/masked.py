@@ -45,7 +45,7 @@ _MESSAGE_FIELDS = frozenset({"said", "said_cause", "said_reason"})
 _NESTED_FIELDS = frozenset({"payload", "facts", "journal", "records"})  # fields that contain another encoded value
 _COMPRESSED_FIELDS = frozenset({"state", "status"})
 _DECOMPRESSED_BYTES_MAX = 256 * 1024 * 1024
-_LINEAGES = b"<!-- quorate-lineages"
+_LINEAGES = b"<!-- quorate-lineages"  # starts the comment that may follow a stored CIB document
 _DIGEST_LENGTHS = (32, 64)
 _KINDS_WITHOUT_SECRETS = frozenset(
     map(kind_of, (ev.TimerFired, ev.WallClock, ev.Saved, ev.ClientGone, ev.StopAsked, ev.ArbiterAnswered))

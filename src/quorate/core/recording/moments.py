@@ -39,7 +39,7 @@ class MomentError(SaidError):
 
 
 HandledEvent = tuple[int, ev.Outer, list[fx.Effect]]
-"""When, what, and what came of it."""
+"""The time at which an event was handled, the event, and its effects."""
 
 
 def _encode_unsupported(value: object) -> object:

@@ -40,7 +40,7 @@ _CONTAINERS = {
     ("collections", "OrderedDict"): OrderedDict, ("collections", "deque"): deque, ("collections", "Counter"): Counter,
     ("collections", "defaultdict"): defaultdict,
 }  # fmt: skip
-_REBUILD = object()  # Stands for msgspec's `rebuild`, which builds a struct from keyword fields.
+_REBUILD = object()  # Represents msgspec's `rebuild`, which builds a struct from keyword fields.
 _BY_TAG = object()  # Stands for `type(TAG)`, by which a checkpoint names a class.
 LEFT_OUT = object()  # The placeholder for a retired class and for each of its values.
 _UNSET = ("msgspec._core", "UNSET")  # The value of a field that was omitted.
@@ -81,7 +81,8 @@ class _Class(msgspec.Struct, frozen=True):
     """A class reference on the stack. The wrapper lets a pickle instantiate the class, but never use it as a value."""
 
     target: Any  # The class, or one of the placeholders above.
-    format_1_tag: str = ""  # Set if the class was named as in format 1, which has its own order of fields.
+    # Set if the class was named as in the first checkpoint format, which has its own order of fields.
+    format_1_tag: str = ""
 
 
 class _Mark:

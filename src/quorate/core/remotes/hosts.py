@@ -123,10 +123,12 @@ class RemoteHosts(ManagerPart):
         self._predict_recovery = predict_recovery
         self._remotes: dict[str, RemoteConnection] = {}
         self._out: list[Out] = []
+        # The permissions that were last sent to the remote nodes.
         self._allowed = remote.Allowed(token=0, keep=False, take_over=False)
         self._logged: dict[
             entries.ActionResult, str
-        ] = {}  # Submitted results that are not applied yet -> the remote node that sent it, or "" for our own.
+        # For each submitted result that is not applied yet: the remote node that sent it, or "" if this node made it.
+        ] = {}
         self._refused: list[entries.Entry] = []  # Entries that the log had no room for.
         self._calls = 0  # The number of the latest connection attempt.
         self._number = 0  # A counter for request ids and transition keys.
@@ -526,7 +528,9 @@ class RemoteHosts(ManagerPart):
         self._out.append(fx.Log(entry=result))
 
     def _on_situation(self, situation: ev.Situation) -> None:
-        """Send this partition's permissions to keep and to start resources to the remote nodes, if they have changed."""
+        """Send the permissions of this node's partition (to keep and to start resources) to the remote nodes, if they
+        have changed.
+        """
         rights = situation.rights
         why = dict(rights.why)
         allowed = remote.Allowed(

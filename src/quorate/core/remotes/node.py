@@ -75,7 +75,7 @@ class RemoteNode:
         # Unacknowledged results that carry an event, keyed by the same result without it. A host of an earlier release
         # acknowledges them in that form.
         self._with_event: dict[entries.ActionResult, entries.ActionResult] = {}
-        self._activity_seen = 0
+        self._activity_seen = 0  # The executor's change counter when the activities were last saved.
 
     @property
     def greeting(self) -> remote.Here:

@@ -6,7 +6,7 @@ there.
 The member that holds the connection decides, based on the node whose key opened it. User names that the remote node
 supplies only count within those limits, because its root can claim to be any user. A change is tried on a copy of the
 CIB before it is logged, and is accepted or refused as a whole. If the connection has the meta attribute
-`remote-trusted`, the machine may make every request in `OPEN`, and its root is equal to root on a member.
+`remote-trusted`, the machine may make every request in `ALLOWED_REQUESTS`, and its root is equal to root on a member.
 
 Agents also write attributes of other nodes: galera chooses the bootstrap node, and pgsql marks nodes with stale data.
 So a remote node may write the attributes of a service that it runs on all nodes. Their names begin with the service's
@@ -49,10 +49,12 @@ BYTES_MAX = 64 * 1024  # The size limit of a change and of a result.
 TRANSIENT_BYTES_MAX = 256 * 1024  # For one node's transient attributes, which all members keep in memory.
 _PAIR_BYTES = 100  # The overhead of an attribute, in addition to its text.
 PERMANENT_BYTES_MAX = 1024 * 1024  # For the CIB sections that hold permanent attributes.
-SERVICE_NAMES_MAX = 20  # Service attributes per change. Each costs a search, and agents write only one.
+# The most service attributes in one change. Each costs a search, and agents write only one.
+SERVICE_NAMES_MAX = 20
 NUMBER_MAX = (
     1 << 37
-    # For numbers in a result: a time in seconds that every clock can show, and more milliseconds than any action takes.
+    # The limit on numbers in a result. As seconds it is a time that every clock can show, and as milliseconds it is
+    # longer than any action takes.
 )
 NAME_CHARACTERS_MAX = 512  # For an attribute's name or pattern.
 # The limit on one remote node's delayed attribute updates. Further ones are not delayed, so that room remains for those
@@ -103,8 +105,9 @@ READS = (
     protocol.WaitIdle,
 )
 WRITES = (protocol.CibChange, protocol.AttributeSet, protocol.ClearHistory, protocol.ResourceFail)
-OPEN = (*READS, *WRITES, protocol.Metadata)  # For `Metadata`, a member would run the agent.
-# Parameters of things that no remote node runs: passwords of fence devices and mail servers.
+# What a trusted node may request. Only it may request `Metadata`, for which a member runs the agent.
+OPEN = (*READS, *WRITES, protocol.Metadata)
+# Hides the parameters of things that no remote node runs: the passwords of fence devices and mail servers.
 _MEMBERS_ONLY_RULES = tuple(
     acl.AclRule(kind=acl.Access.DENY, xpath=f"/cib/configuration/{path}/instance_attributes")
     for path in (
@@ -119,7 +122,7 @@ _READ_RULES = (acl.AclRule(kind=acl.Access.READ, xpath="/cib"), *_MEMBERS_ONLY_R
 
 def is_trusted(cib: Cib, node: str) -> bool:
     """Return whether a remote or guest node is configured as trusted, by its connection resource, that resource's
-    template or `parse_rsc_defaults`.
+    template or the CIB's rsc_defaults.
     """
     resource = _connection_resource(cib, node)
     if resource is None:
@@ -154,7 +157,7 @@ def refusal_reason(
 ) -> Said:
     """Return why the request of an untrusted remote node is refused, or "" if it is allowed.
 
-    `waiting` returns the size of a node's attribute updates that are not in the CIB yet.
+    `pending_bytes` returns the size of a node's attribute updates that are not in the CIB yet.
     """
     if isinstance(request, READS) or (isinstance(request, WRITES) and _is_own_write(cib, node, request)):
         if not isinstance(request, protocol.AttributeSet):
@@ -173,9 +176,8 @@ def confine_request(
 ) -> protocol.Request:
     """Return the request of an untrusted remote node, stripped of anything that would affect other nodes.
 
-    `delayed_count` is the number of its attribute updates that are already delayed.
-
-    `has_own_privacy` says that all members support the rule `MEMBERS_PRIVACY`.
+    `delayed_count` is the number of its attribute updates that are already delayed. `has_own_privacy` says that all
+    members support the version `MEMBERS_PRIVACY` of the log's rules.
     """
     if isinstance(request, protocol.AttributeSet):
         is_own = request.node == node

@@ -1,3 +1,4 @@
-"""The replicated log, built on the engine's agreed views (memberships). It keeps the same state on every member, and
-decides when an entry is committed.
+"""The replicated log, which keeps the same state on every member and decides when an entry is committed.
+
+It is built on the agreed views (memberships) and the totally ordered messages of the engine, the messaging layer.
 """

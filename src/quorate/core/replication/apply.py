@@ -7,6 +7,10 @@ it (controller, executor, fencing).
 Nothing here may raise an exception for bad content in an entry. A refusal is an outcome like any other, because every
 member must reach the same one. The outcome of a client's request is kept as its "fate", so a repeated request gets the
 same answer.
+
+A view is an agreed membership, and a lineage is a stretch of the log, comparable to a Raft term. A node's presence is
+its status, such as online or lost. An arbiter is an external tie-breaker, and a promise is a node's guarantee to
+self-fence within a set time.
 """
 
 from __future__ import annotations
@@ -53,7 +57,7 @@ from .notices import forget_node, lose_node, on_action_finished, on_action_reque
 from .remotes import is_connect_result, is_disconnect_result, record_connect, record_disconnect
 from .state import FenceState, ReplicatedState, entry_for_rules, fence_result_for_rules
 
-OK, NO_SUCH, BAD_CONFIGURATION, QUORUM, UNSAFE, FAULT = 0, 105, 78, 106, 107, 70
+OK, NO_SUCH, BAD_CONFIGURATION, QUORUM, UNSAFE, FAULT = 0, 105, 78, 106, 107, 70  # Pacemaker exit codes
 ORIGIN = "quorate"
 
 
@@ -282,8 +286,8 @@ def _apply_action_request(state: ReplicatedState, entry: entries.ActionRequest, 
 def _marks_of(
     state: ReplicatedState, entry: entries.ActionRequest | entries.ActionResult, rules: Rules
 ) -> unseen.Marks:
-    """Return the marks for the history of a resource that was never seen running on the node (`unseen`), if all members
-    know them.
+    """Return the marks for the history of a resource that was never seen running on the node (`unseen`), if the
+    software of all members supports them.
     """
     if rules.later < entries.UNSEEN_FAILURES:
         return {}
@@ -398,7 +402,7 @@ def _drop_probes(state: ReplicatedState, node: str, resource: str) -> None:
 
 
 def drop_requests(state: ReplicatedState, executor: str, keep: Sequence[str]) -> None:
-    """Remove the pending actions of `executor` except those in `keep`.
+    """Remove the pending actions of `executor` except those in `kept_keys`.
 
     An action that its executor does not know was never committed there. It is void, and has to be derived again.
     """
@@ -476,11 +480,11 @@ def mark_stopped(state: ReplicatedState, name: str, presence: Presence, later: i
     A clean shutdown proves that only for the resources that were stopped before it. If others may still run there, the
     node becomes `HOLDING`. Its history is then kept, and so are its attributes, which may put it in maintenance.
 
-    `later` is as in `Rules`.
+    `rules_version` is as `Rules.version`.
     """
     record = state.record(name)
     record.leaving = False
-    # remote nodes, which live on
+    # the remote nodes whose actions this node executed; they keep running
     served = {r.node for r in state.pending.values() if r.executor == name != r.node}
     for request in [r for r in state.pending.values() if name in (r.executor, r.node)]:
         state.pending.pop(request.key)
@@ -519,7 +523,7 @@ def mark_lost_again(state: ReplicatedState, name: str) -> None:
 
 
 def _apply_manager_lapsed(state: ReplicatedState, entry: entries.ManagerLapsed) -> Applied:
-    """Mark a node as lost whose manager has not come back within its grace period."""
+    """Mark a node as lost because its manager has not come back within its grace period."""
     record = state.nodes.get(entry.node)
     if record is None or record.presence is not Presence.GRACED or record.incarnation != entry.incarnation:
         return Applied(void=True, message=say("refusals.no-grace", node=entry.node))
@@ -565,7 +569,7 @@ def _apply_failover_decision(state: ReplicatedState, entry: entries.TakeoverWord
 
 
 def _apply_shutdown_done(state: ReplicatedState, entry: entries.ShutdownDone) -> Applied:
-    """Record that the DC has let a node go."""
+    """Record that the DC has allowed a node to leave the cluster."""
     record = state.nodes.get(entry.node)
     if record is None or not is_present(record.presence):
         return Applied(void=True, message=say("refusals.not-here", node=entry.node))

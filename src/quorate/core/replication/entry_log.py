@@ -1,6 +1,7 @@
 """Takes the entries of the replicated log from their delivery to their commit.
 
-The rules for committing are:
+`EntryLog` extends `Replica`, which holds this node's copy of the state. A lineage is a stretch of the log, comparable
+to a Raft term. The rules for committing are:
 
 - A configuration change is committed when members with a majority of the votes have it on disk. It is also committed
   when all synced members have it on disk, if it was forced or every absent node is known to be stopped or to have left.
@@ -26,7 +27,7 @@ from .replica import Phase, Replica
 
 BUFFER_ENTRIES_MAX = 20_000  # the most entries that are buffered while waiting for a snapshot
 DIGEST_EVERY = 64  # the replicas are compared after this many configuration changes
-# The entries that can change a node's presence, or whether its services may fail over.
+# The entries that can change a node's status (`Presence`), or whether its services may fail over.
 _PRESENCE_ENTRIES = (
     entries.FenceResult,
     entries.ManagerLapsed,
@@ -140,8 +141,8 @@ class EntryLog(Replica):
         self._commit_ready_entries()
 
     def _on_replica_diverged(self, dc: str) -> None:
-        """Handle a configuration that differs from the DC's: save it as a fork, discard it, and join again to get a
-        fresh copy.
+        """Handle a configuration that differs from the DC's: save a copy of it (a fork), discard it, and join again to
+        get a fresh one.
         """
         self._out.append(fx.Report(severity="critical", code="replica-differs", fields={"from": dc}))
         self._out.append(

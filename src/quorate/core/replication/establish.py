@@ -1,11 +1,14 @@
 """Computes the starting state of a new view (agreed membership). The result is the same on every member.
 
 Each member begins a view with a hello message that describes its state. From the hellos, `make_plan` chooses the
-source, the member whose state all start from. `establish` then adapts that state, after the snapshot and before the
-first entry of the view.
+source, the member whose state all start from. `establish_view_state` then adapts that state, after the snapshot and
+before the first entry of the view.
 
-It decides the presence of every node, whose operation history is kept, replaced or erased, and which undelivered or
-unexecuted requests are void (rules of the log 4, 5, 6 and 8, in docs/rules.md).
+It decides the presence (status) of every node, whose operation history is kept, replaced or erased, and which
+undelivered or unexecuted requests are void (rules of the log 4, 5, 6 and 8, in docs/rules.md).
+
+The rules of the log have version numbers. A test such as `plan.rules_version >= entries.PROMISES` enables a newer
+behaviour only if the software of all members supports it.
 """
 
 from __future__ import annotations
@@ -51,7 +54,7 @@ def foreign_members(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
     """Return the members whose state belongs to another cluster. They get no state and do not count.
 
     The cluster that stays is the one with the most members that were synced, then with the most members, then with the
-    highest `rank`.
+    highest `source_rank`.
 
     The very first settings may have been lost before they were committed. A member that has only those is not foreign,
     and adopts the others' settings.
@@ -130,11 +133,12 @@ def rank(hello: Hello) -> tuple[object, ...]:
 def make_plan(hellos: Mapping[str, Hello], shut_out: Collection[Hello] = ()) -> SyncPlan:
     """Return the plan for a view. `hellos` is keyed by node name, and must not be empty.
 
-    The voters are taken from the source, which has the best knowledge of them. A member is fresh if it did not hold the
-    state of its last view, because its manager is new or never finished synchronizing. It no longer knows what it runs.
+    The voters are taken from the source, which has the best knowledge of them. A member's history is unknown if it did
+    not hold the state of its last view, because its manager is new or never finished synchronizing. It no longer knows
+    what it runs.
 
-    `shut_out` has the hellos of the `outdated_members`. They do not know that they are excluded, and wait for the
-    snapshot of the epoch that follows from all hellos. So this view gets a different epoch.
+    `excluded_hellos` has the hellos of the `outdated_members`. They do not know that they are excluded, and wait for
+    the snapshot of the epoch that follows from all hellos. So this view gets a different epoch.
     """
     ordered = sorted(hellos.values(), key=lambda hello: hello.node_id)
     source = max(ordered, key=rank)
@@ -175,8 +179,8 @@ def _is_majority(ordered: Sequence[Hello], source: Hello) -> bool:
 
 
 def _previous_dc(ordered: Sequence[Hello], source: Hello) -> str | None:
-    """Return the DC that the source last knew, if that node is a member. The source holds the lineage, so its choice
-    counts.
+    """Return the DC that the source last knew, if that node is a member. All members adopt the source's log, so its
+    choice counts.
     """
     present = {hello.node for hello in ordered}
     return source.dc if source.dc in present else None
@@ -205,8 +209,8 @@ def establish(
 ) -> None:
     """Turn the source's state into the starting state of the view.
 
-    `known` has the name and id of every node according to the settings files; agreed settings take precedence.
-    `idle` names the nodes that are up with another cluster's state and run nothing.
+    `configured_nodes` has the name and id of every node according to the settings files; agreed settings take
+    precedence. `idle_nodes` names the nodes that are up with another cluster's state and run nothing.
     """
     agreed = agreed_settings(state.cib)
     for name, node_id in known if agreed is None else ():
@@ -246,7 +250,8 @@ def establish(
 def _mark_absent_lost_again(state: ReplicatedState, members: Collection[str], awaited: Collection[str]) -> None:
     """Treat the absent nodes that were known to be stopped as lost again.
 
-    The joining nodes may come from a partition that held an arbiter's grant together with those nodes.
+    The joining nodes may come from a partition that held the vote of an arbiter (external tie-breaker) together with
+    those nodes.
     """
     for name, record in sorted(state.nodes.items()):
         if record.id and name not in members and name not in awaited and settled_by(record.presence) is not None:
@@ -315,7 +320,8 @@ def _admit_member(
     if rebooted:
         lose_node(state.lives, state.owed, hello.node)
     if rebooted or restarted or hello.node in plan.fresh:
-        is_from_disk = hello.status is not None and not hello.synced  # what it ran when it left, in this boot
+        # the status shows what it ran when it left the cluster, in this boot
+        is_from_disk = hello.status is not None and not hello.synced
         if is_from_disk and hello.status is not None:
             status.replace_node_state(state.cib, hello.status)
         if not is_from_disk and record.boot_id != hello.boot_id:

@@ -9,12 +9,14 @@ these phases:
 - SAVING: the starting state and the promised epoch are written to disk.
 - SYNCED: this node holds the view's state.
 
-Entries count from the last hello on. A member that waits for the snapshot keeps them in a bounded buffer.
+Entries count from the last hello on. A member that waits for the snapshot keeps them in a bounded buffer. A fork is a
+saved copy of a configuration whose changes the cluster did not adopt. An outcast is a node whose state belongs to
+another cluster.
 
-This module decides when this node is synced, and when a view continues without a member. `establish` decides whose
-state is adopted, `apply` what an entry does, and `core/quorum` the partition's permissions. `entry_log` applies and
-commits entries, `replica` decides whether the configuration may change and which node is DC, `outbox` queues what is to
-be sent, and `saving` writes to disk.
+This module decides when this node is synced, and when a view continues without a member. `establish.py` decides whose
+state is adopted, `apply.py` what an entry does, and `core/quorum` the partition's permissions. `entry_log.py` applies
+and commits entries, `replica.py` decides whether the configuration may change and which node is DC, `outbox.py` queues
+what is to be sent, and `saving.py` writes to disk.
 
 Source: the project's rules of the log 1 to 6 (docs/rules.md).
 """

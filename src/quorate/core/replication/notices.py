@@ -212,7 +212,8 @@ def update_live_instances(
 ) -> None:
     """Update the live instances from a finished operation, and add the notifications for what a probe has discovered.
 
-    `introduces` says that all members know the rule for instances that a probe finds (`_introduce`).
+    `notifies_found_instances` says that all members know the rule for instances that a probe finds
+    (`_on_instance_found`).
     """
     instance, operation, rc = (request.node, request.resource), request.operation, result.rc
     if request.interval_ms or result.status != COMPLETE or operation not in _STATE_OPERATIONS:

@@ -61,7 +61,7 @@ class Replica:
     committing its entries (`entry_log`).
     """
 
-    last_dc: str | None = None
+    last_dc: str | None = None  # The DC of the last view that had one.
 
     def __init__(
         self,
@@ -74,7 +74,7 @@ class Replica:
         self.identity = identity
         self._electorate = electorate
         self.state = state
-        self._running = running
+        self._running = running  # Returns the keys of the actions and fencings that this node is executing.
         # Whether this node takes part in agreeing on cluster-wide settings. If not, its hello omits them.
         self.agrees = False
         # Returns the cluster-wide settings in this node's file, if they differ from the agreed ones.
@@ -87,17 +87,17 @@ class Replica:
         self.outdated: dict[str, Hello] = {}
         # This node has been one of the `foreign_members` since its cluster software was started.
         self.is_outcast = False
-        self.serves: Callable[[], bool] = lambda: True
+        self.serves: Callable[[], bool] = lambda: True  # Returns whether this node is running services.
         # Returns the resources that may be running on this node.
         self.active: Callable[[], tuple[str, ...]] = lambda: ()
         self.promises = b""  # This node's table of self-fencing promises, for its hello.
         self.may_be_overtaken = False  # This field and the next are sent in the hello; see `Hello`.
         self.continuity_ms = 0
-        self._agreed: Agreed | None = None
+        self._agreed: Agreed | None = None  # The cluster-wide settings that this node has applied.
         self.phase = Phase.NO_VIEW
         self.view: group.View | None = None
         self.epoch = 0
-        self.lineage_reached = False
+        self.lineage_reached = False  # This view may commit configuration changes.
         self._lineage_due = False  # The remaining minority may write; the lineage begins with its first change.
         self.seen_all = False  # This node has seen all nodes since its cluster software was started.
         self.view_seen_all = False  # Some member of this view has seen all nodes.
@@ -106,7 +106,7 @@ class Replica:
         self._hellos: dict[str, Hello] = {}
         self._excluded_ids: frozenset[int] = frozenset()  # The ids of members that the view started without.
         self._plan: SyncPlan | None = None
-        self._synced: dict[str, Hello] = {}
+        self._synced: dict[str, Hello] = {}  # The hellos of the members that are in sync, by node name.
         self._buffer: list[tuple[int, entries.Entry | Synced]] = []  # Messages that arrive before the snapshot.
         self._commits = Commits()
         # The key of the disk write that makes the view's starting state durable.
@@ -114,13 +114,15 @@ class Replica:
         self._now = 0
         self._last_message_at = 0  # When the last message from any member arrived, in ns.
         self._acks = Acknowledgements()
+        # The index of the last entry at which the replicas are compared, and the configuration's digest there.
         self._check: tuple[int, str] = (0, "")
         self._out: list[Output] = []  # Shared with `_outbox` and `_saving`, so that all outputs stay in order.
         self._outbox = Outbox(self._out)
         self._saving = Saving(state, promised, self._out)
         # The log index of the last settings change in this view; 0 if it was before the view.
         self._settings_at = 0
-        self.changes = 0  # Incremented whenever the members, presences, phase or DC may have changed.
+        # Incremented whenever the members, the status of a node, the phase or the DC may have changed.
+        self.changes = 0
 
     @property
     def electorate(self) -> Electorate:
@@ -140,7 +142,7 @@ class Replica:
         return self._hellos
 
     def members_older_than(self, rules: int) -> tuple[str, ...]:
-        """Return the members whose release does not support version `rules` of the log rules."""
+        """Return the members whose release does not support this version of the log rules."""
         return tuple(name for name, hello in sorted(self._hellos.items()) if hello.rules < rules)
 
     @property

@@ -48,7 +48,7 @@ class Saving:
         self.disk = DiskWrites()
         self.marked = (False, "")  # `dirty` and the name of the fork, as last written to disk.
         self._holders: dict[str, str] = {}  # Node -> boot id, as last written to disk.
-        self._digest = ""
+        self._digest = ""  # The digest of the configuration on disk, or "" if it is unknown.
         self._position = state.position
         self._journal_bytes = 0  # Bytes appended since the last generation.
         self._presences_seen = -1  # The replica's `changes` counter when the holders were last checked.
@@ -273,11 +273,11 @@ def version_of(cib: Cib) -> tuple[int, int, int]:
 
 
 def keep_fork(mine: ReplicatedState, winner: ReplicatedState, *, dirty: bool, source: str) -> list[fx.Effect]:
-    """Return the effects that save and report this node's configuration before `winner` replaces `mine`.
+    """Return the effects that save and report this node's configuration before `winner` replaces the `local` state.
 
-    `winner` is the state of the node `source`. `dirty` is true if `mine` holds changes that were never committed.
+    `winner` is the state of the node `source`. `dirty` is true if `local` holds changes that were never committed.
 
-    There are no effects if both have the same configuration. No fork is saved if the winner has all changes of `mine`.
+    There are no effects if both have the same configuration. No fork is saved if the winner has all changes of `local`.
     """
     digest = mine.cib.config_digest()
     if digest == winner.cib.config_digest():

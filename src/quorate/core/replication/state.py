@@ -1,10 +1,10 @@
 """The replicated state, which is identical on all synced members, and its encoding as a snapshot.
 
-This module makes no decisions. `apply` changes the state, and all other code only reads it.
+This module makes no decisions. `apply.py` changes the state, and all other code only reads it.
 
-The CIB holds the configuration (durable; see the rules of the log) and the status section (volatile). The other fields
-hold what Pacemaker's format has no place for: the boot ids and presence of nodes, pending actions, fencing, and the
-outcomes of client requests (`fates`).
+The CIB holds the configuration (durable; see the rules of the log in docs/rules.md) and the status section (volatile).
+The other fields hold what Pacemaker's format has no place for: the boot ids and presence (status) of nodes, pending
+actions, fencing, and the outcomes of client requests (`fates`).
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ class NodeRecord(msgspec.Struct, kw_only=True):
     id: int
     presence: Presence = Presence.UNSEEN
     boot_id: str = ""
-    incarnation: int = 0
+    incarnation: int = 0  # Identifies the run of the node's manager process.
     feature_set: str = ""
     leaving: bool = False  # Its shutdown is committed, and the DC has allowed it to leave.
     word: str = ""  # The operator's failover decision for the current loss of the node: "now", "no" or "".
@@ -65,7 +65,7 @@ _Coded = TypeVar("_Coded", entries.ActionResult, entries.FenceRequest, entries.F
 
 
 def entry_for_rules(rules: int, entry: _Coded) -> _Coded:
-    """Return the entry in the form that is stored when all members support the log rules up to version `rules`.
+    """Return the entry in the form that is stored when all members support the log rules up to `rules_version`.
 
     Fields that an older member would drop are removed, because the replicas would otherwise differ.
     """
@@ -90,7 +90,8 @@ class _NodeRow(msgspec.Struct, frozen=True, array_like=True):
     leaving: bool
     word: str = ""
     losses: int = 0
-    # The presence is `HOLDING`. `presence` is then "left", for releases that do not know that value.
+    # The presence is `HOLDING` (it left with resources running). `presence` is then "left", for releases that do not
+    # know that value.
     holds: bool = False
 
 

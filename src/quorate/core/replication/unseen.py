@@ -64,8 +64,8 @@ def agree_on_marks(cib: Cib, rules: int, hellos: Collection[Hello], recipients: 
     """Convert the never-seen marks to a form that all members treat alike. This is called when a view (membership)
     begins, before the state is sent.
 
-    `rules` is the version of the log rules that all members support. `recipients` are the members that will receive the
-    state.
+    `rules_version` is the version of the log rules that all members support. `recipients` are the members that will
+    receive the state.
 
     Older releases leave the marks as they are. So if a member of such a release keeps its own state, all members leave
     them; otherwise they would disagree from then on about what is running. Members with version 7 of the rules obey the

@@ -53,7 +53,7 @@ def schedule(
     """Return the transition from the CIB's status to the state that its configuration asks for. The CIB is not
     modified.
 
-    With `explained`, the cause of each score change is recorded in the working set's ledger.
+    With `record_causes`, the cause of each score change is recorded in the working set's ledger.
     """
     from .actions.in_flight import lasting_activations
     from .graph.futility import futile_placements
@@ -61,8 +61,9 @@ def schedule(
     from .placement.doubts import tightened_holds
 
     def plan_with_holds(bans: Bans, in_flight: frozenset[OperationKey] = frozenset()) -> Schedule:
-        """Plan repeatedly until no start or promotion conflicts with a node that may still run the service
-        (`placement/doubts`).
+        """Plan repeatedly until no start or promotion conflicts with a node that may still run the service.
+
+        A hold keeps a service from being started or promoted for that reason (`placement/doubts`).
         """
         holds: Holds = {}
         while True:  # This terminates: holds only get tighter, and each has two steps.

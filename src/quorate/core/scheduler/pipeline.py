@@ -86,7 +86,7 @@ class Schedule(msgspec.Struct, kw_only=True):
 
     graph: Graph
     scores: list[str]  # Score lines as crm_simulate prints them, if requested.
-    rooms: list[UtilizationRecord] = msgspec.field(default_factory=list)  # Utilization records, if requested.
+    rooms: list[UtilizationRecord] = msgspec.field(default_factory=list)  # Filled only if requested.
     reasons: dict[str, list[Reason]] = msgspec.field(default_factory=dict)  # By resource ID.
     messages: list[Message] = msgspec.field(default_factory=list)
     working_set: WorkingSet | None = None

@@ -1,10 +1,11 @@
-"""The state machine of a node whose store has been disabled after an internal error.
+"""The state machine of a node whose key-value store has been disabled after an internal error.
 
-It has no values and applies no entries, so it cannot diverge from the other replica. It tells the other node to
-continue alone, and tells the guardians to stop their jobs. (A claim is a named lock, and a guardian is the process that
-supervises the job running under it.) A claim stays with this node until its holder releases it, which a guardian does
-only after the job's last process has exited. The other node then deletes the claim. No clock therefore decides when a
-claim can be granted elsewhere.
+A claim is a named lock, and a guardian is the process that supervises the job running under it.
+
+The disabled store has no values and applies no entries, so it cannot diverge from the other replica. It informs the
+other node that it must continue alone, and makes the guardians stop their jobs. A claim stays with this node until its
+holder releases it, which a guardian does only after the job's last process has exited. The other node then deletes the
+claim. No clock therefore decides when a claim can be granted elsewhere.
 """
 
 from __future__ import annotations

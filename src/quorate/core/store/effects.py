@@ -1,4 +1,6 @@
-"""The effects that the store's state machine (`machine`) returns. The host process must execute them in order."""
+"""The effects that the key-value store's state machine (`machine`) returns. The host process must execute them in
+order.
+"""
 
 from __future__ import annotations
 
@@ -35,8 +37,8 @@ class Replace(msgspec.Struct, frozen=True):
 
 
 class SetMark(msgspec.Struct, frozen=True):
-    """Write the `UnbrokenMark` (see `replica_set`) to the run directory before executing the next effect. None deletes the
-    mark.
+    """Write the `UnbrokenMark` (see `replica_set`) to the run directory before executing the next effect. None deletes
+    the mark.
     """
 
     mark: entries.UnbrokenMark | None
@@ -59,7 +61,7 @@ class StateReplaced(msgspec.Struct, frozen=True):
 class KeepValues(msgspec.Struct, frozen=True):
     """Save a copy of values that are about to be discarded, in case someone needs them.
 
-    Values are discarded after an operator has accepted data loss, or after a device has made a false report.
+    Values are discarded after an operator has accepted data loss, or after a fence device has made a false report.
     """
 
     image: entries.Image

@@ -1,4 +1,4 @@
-"""The input events of the store's state machine (`machine`)."""
+"""The input events of the state machine (`machine`) of the two-node key-value store."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ class Tick(msgspec.Struct, frozen=True):
 
 
 class StoreLeaves(msgspec.Struct, frozen=True):
-    """This node leaves the cluster, or only the store (`is_store`), and keeps running."""
+    """This node leaves the cluster, or only the store (`is_store_only`), and keeps running."""
 
     is_store: bool = False
 

@@ -1,7 +1,9 @@
-"""The store's log on this node: the entries on disk, the writes in flight, and the committed state (the table).
+"""The key-value store's log on this node: the entries on disk, the writes in flight, and the committed state (the
+table).
 
-An entry is saved when it is delivered, and applied when it is committed. After a disk error, the whole state is written
-from memory to new files, because a second `fsync` of the same file may succeed although the data was lost.
+An entry is saved when it is delivered, and applied when it is committed. An image is a snapshot of the whole state.
+After a disk error, the whole state is written from memory to new files, because a second `fsync` of the same file may
+succeed although the data was lost.
 """
 
 from __future__ import annotations
@@ -43,8 +45,8 @@ class PendingWrite(msgspec.Struct, frozen=True, kw_only=True):
 class StoreLog:
     """The log and the committed table of one node.
 
-    `length` entries have been delivered, `saved` of them are on disk, and `count` are committed. `crew` is the in-sync
-    replica set as saved on disk.
+    `length` entries have been delivered, `saved_count` of them are on disk, and `committed_count` are committed.
+    `replica_set` is the in-sync replica set as saved on disk.
     """
 
     def __init__(self, image: Image) -> None:
@@ -57,7 +59,7 @@ class StoreLog:
         self.table = KeyTable(image)
         self.cluster, self.crew, self.accepted = image.cluster, image.crew, image.accepted
         self.count, self.digest = image.count, image.digest
-        self._tail = deque(image.tail)
+        self._tail = deque(image.tail)  # The encoded entries that are not committed yet.
         self.saved = self.length
         self._journal_bytes = sum(map(len, self._tail))
 
@@ -72,8 +74,8 @@ class StoreLog:
 
     @property
     def is_saving_replica_set(self) -> bool:
-        """Whether a replica set is being saved. If so, `crew` is about to change, and the next set cannot be derived
-        from it.
+        """Whether a replica set is being saved. If so, `replica_set` is about to change, and the next set cannot be
+        derived from it.
         """
         return any(write.crew is not None for write in self.saves.values())
 

@@ -1,16 +1,19 @@
-"""The state machine of the two-node store: `handle(event, now) -> effects`. Both nodes run the same machine.
+"""The state machine of the two-node key-value store: `handle(event, now) -> effects`. Both nodes run the same machine.
 
-It decides when a change is committed, when this node continues alone, and how the nodes resynchronize. `crew` has the
-rule for continuing alone and defines the terms *replica set* (`ReplicaSet`), *unbroken*, *source* and *joiner*. A *view* is
-one membership of the store's process group. A node *steps aside* when it withdraws from the store, because its disk has
-failed or it is leaving, so that the other may continue alone.
+It decides when a change is committed, when this node continues alone, and how the nodes resynchronize. `replica_set.py`
+has the rule for continuing alone.
+
+The *replica set* is the set of disks that must have every acknowledged change. A node is *unbroken* if it has had the
+complete state and the two-disk replica set on its disk during its current boot. When the nodes reconnect, the *joiner*
+copies the state of the *source*. A *view* is one membership of the store's process group. A node *steps aside* when it
+withdraws from the store, because its disk has failed or it is leaving, so that the other may continue alone.
 
 * With both nodes in the view, a change is committed when both disks have it. A node that is alone accepts no changes
-  until the other is known to be powered off; reads and leases keep working.
+until the other is known to be powered off; reads and leases keep working.
 * When the nodes reconnect, each sends a hello once its disk writes have completed. The joiner saves the source's state,
-  and then both save the two-disk replica set. No change is accepted meanwhile.
-* After an exception the machine handles no more events, because it may have applied half an entry. `disabled` replaces
-  it.
+and then both save the two-disk replica set. No change is accepted meanwhile.
+* After an exception the machine handles no more events, because it may have applied half an entry. `DisabledStore`
+replaces it.
 * Every message carries its view, and messages from another view are ignored.
 
 Invariants: see `simulation/campaigns/store/checks`.
@@ -69,6 +72,7 @@ DRIFT = 1.01  # The factor by which the other node's clock may run faster.
 
 
 class Mode(enum.Enum):
+    """What the store on this node is doing."""
     WAITS = "waits"  # Alone, but the other node is not known to be off, or this node may not continue.
     GOING = "going"  # Saving the replica set with which it will continue alone.
     ALONE = "alone"  # Serving without the other node.
@@ -80,7 +84,7 @@ class Mode(enum.Enum):
 class Store:
     """The state machine of the store on one node.
 
-    - `image` is the state on disk, and `mark` the `UnbrokenMark` in the run directory.
+    - `other` is the name of the other node, and `disk` the ID of this node's disk. `image` is the state on disk, and `mark` the `UnbrokenMark` in the run directory.
     - `seed` is a random number below 2**40 that differs for each process.
     - `broken` is the code of a `store` message if the files cannot be read. The node still joins the group, so that the
       other node need not wait.
@@ -121,14 +125,15 @@ class Store:
         self._is_fork = False  # Both nodes have continued alone (split brain).
         self._hellos: dict[str, StoreHello] = {}
         self._owes_hello = False
-        self._pieces: list[bytes] = []
+        self._pieces: list[bytes] = []  # The parts of the source's state that have arrived so far.
         self._peer_saved = 0  # The number of entries on the other node's disk.
         self._proposal_number = 0
+        # When the other node was lost, or None while changes are possible.
         self._lost_since: int | None = now
         self._aside_since = 0  # When the other node stepped aside, as a value of `Leases.age`.
         self._left_since = 0  # When it left the cluster, on the same clock.
         self._disk_failed_at: int | None = None
-        self._disk_reason = "disk"
+        self._disk_reason = "disk"  # The message code of the last disk failure.
         # Why this node wants to step aside. It can do so only while the other node is present.
         self._leave_reason = ""
         self._releases: dict[
@@ -313,7 +318,7 @@ class Store:
             )
 
     def _confirm_joined(self) -> None:
-        """Tell the other node that this one has the source's state on disk."""
+        """Report to the other node that this one has the source's state on disk."""
         if self.log.crew.disks == self._disk_pair():
             self._set_unbroken(True)
         self._effects.append(Send(Have(view=self._view, crew=self.log.crew)))

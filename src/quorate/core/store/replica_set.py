@@ -56,7 +56,7 @@ def _rank(hello: StoreHello) -> tuple[bool, int, bool, int, str]:
 
 
 def has_all_changes(hello: StoreHello, other: StoreHello) -> bool:
-    """Return whether the source `hello` has every acknowledged change. Two empty disks start a new store."""
+    """Return whether the source has every acknowledged change. Two empty disks start a new store."""
     if not hello.crew.disks:
         return True
     return hello.is_unbroken or {*hello.crew.disks} <= {hello.disk, other.disk}

@@ -60,7 +60,7 @@ class KeyTable:
         # A restore in progress: its ID, the number of parts received, and their rows.
         self.restore, self.parts, self.restored_rows = image.restore, image.parts, dict(image.coming)
         self._restore_bytes = sum(_size(*row) for row in self.restored_rows.items())
-        # Leased keys that were created in a race, such as leader keys and claims.
+        # Leased keys that clients compete for ("won" in a race), such as leader keys and claims.
         self._won = {key for key, row in self.rows.items() if row.is_won}
 
     def image(

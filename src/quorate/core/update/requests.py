@@ -1,4 +1,8 @@
-"""Applies an operator's request (plan, begin, resume or abandon) to the state of a rolling update."""
+"""Applies an operator's request (plan, begin, resume or abandon) to the state of a rolling update.
+
+A run is one rolling update of the cluster, and a turn is one node's part in it. The survey finds out which package
+versions are to be installed.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +17,7 @@ from .steps import cluster_problem, enter_step, with_run
 
 _OUT_OF_SERVICE_STEPS = (
     UpdateStep.INSTALLING,
-    UpdateStep.CHECKING,
+    UpdateStep.CHECKING,  # In these steps the node must return before the run can be abandoned.
 )  # The node must return before the run can be abandoned.
 
 

@@ -1,4 +1,7 @@
-"""Describes the status of a rolling update in one localized message, for `crm_mon`, the console, the log and alerts."""
+"""Describes the status of a rolling update in one localized message, for `crm_mon`, the console, the log and alerts.
+
+A run is one rolling update of the cluster, and a turn is one node's part in it.
+"""
 
 from __future__ import annotations
 

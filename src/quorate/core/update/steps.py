@@ -113,8 +113,8 @@ def _problem(result: OrderResult) -> str:
 def cluster_problem(facts: UpdateFacts, boots: Mapping[str, str] | None = None, except_node: str = "") -> Said:
     """Return the first problem in the cluster, or "" if there is none.
 
-    `boots` are the expected boot IDs. `except_node` is checked elsewhere. A missing remote node counts only once the
-    cluster is idle, because its connection may be down briefly while it moves.
+    A node with another boot ID than in `expected_boot_ids` is a problem. `except_node` is checked elsewhere. A missing
+    remote node counts only once the cluster is idle, because its connection may be down briefly while it moves.
     """
     for name in facts.nodes:
         if name == except_node:
@@ -394,6 +394,7 @@ def _on_finishing(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
 
 
 def _without_trial(turn: Turn) -> Turn:
+    """Return the turn without its trial, in which chosen services prefer the updated node."""
     return replace(turn, is_tried=False)
 
 

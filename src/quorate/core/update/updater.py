@@ -31,8 +31,8 @@ from quorate.model.update import (
 
 
 class Task(enum.Enum):
-    SURVEY = "survey"
-    FETCH = "fetch"
+    SURVEY = "survey"  # List the available package updates.
+    FETCH = "fetch"  # Download the packages.
     CLEAR = "clear"  # Check that the cluster can do without this node.
     LEAVE = "leave"
     INSTALL = "install"

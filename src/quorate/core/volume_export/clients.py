@@ -1,7 +1,7 @@
-"""Detects lost client connections of a volume export.
+"""Detects lost client connections of a volume export, the device between a storage volume and its multipath clients.
 
-A client that is lost while its requests are held may have retried them over its other path. A target cannot tell which
-requests are stuck, so a connection counts as lost until I/O has flowed for a while without it. A client that
+A client that is lost while its requests are held (queued) may have retried them over its other path. A target cannot
+tell which requests are stuck, so a connection counts as lost until I/O has flowed for a while without it. A client that
 disconnects cleanly counts too. The only cost is that a hold that begins within those seconds ends with a new login.
 """
 
@@ -37,7 +37,7 @@ class Clients:
     def poll(self, connections: Mapping[str, int], now: int, *, flows: bool) -> bool:
         """Update the connection states, and return whether any client is lost.
 
-        `connections` maps each established connection to the nanoseconds for which it has been silent. `flows` is
+        `connections` maps each established connection to the nanoseconds for which it has been silent. `is_flowing` is
         whether I/O is passing through the export.
         """
         if not flows or now - self._polled_at > GAP_NS:

@@ -42,7 +42,7 @@ class Facts(msgspec.Struct, frozen=True, kw_only=True):
     lends: bool = False  # The peer may use the local volume through this export.
     session: str = ""  # The node whose lent volume this node is logged in to, or "".
     session_works: bool = False  # That session is usable.
-    best: str = ""  # The node that clients are told to prefer.
+    best: str = ""  # The node that clients are asked to prefer (ALUA).
     write_back: bool = False  # The RAID set's journal acknowledges writes before the data is on the disks.
     # The device has its volume's size. False if this node has not seen the size yet, or it has changed.
     is_sized: bool = False
@@ -83,7 +83,7 @@ class AgentRequest(msgspec.Struct, frozen=True, kw_only=True):
 class PollResult(msgspec.Struct, frozen=True, kw_only=True):
     """The supervisor has polled the export."""
 
-    flows: bool | None = None  # As in `Facts`, or None if a step was changing the table.
+    flows: bool | None = None  # As in `KernelState`, or None if a step was changing the table.
     # A client's connection has closed or gone silent since I/O last flowed, so the client may have retried its requests
     # over another path.
     client_lost: bool = False
@@ -95,8 +95,8 @@ class Done(msgspec.Struct, frozen=True, kw_only=True):
     """The current step has finished."""
 
     facts: Facts  # The kernel state after the step.
-    why: str = ""  # The error, or "" on success.
-    client_lost: bool = False  # The step was skipped because a client was lost (`Put.checked`).
+    why: str = ""  # Empty on success.
+    client_lost: bool = False  # The step was skipped because a client was lost (`LoadTable.checked`).
 
 
 class Resized(msgspec.Struct, frozen=True):
@@ -110,7 +110,7 @@ class TimerFired(msgspec.Struct, frozen=True, kw_only=True):
 Event = Union[AgentRequest, PollResult, Done, Resized, TimerFired]
 
 
-# Steps. Only one runs at a time, and the supervisor reports its end with `Done`.
+# Steps. Only one runs at a time, and the supervisor reports its end with `StepDone`.
 
 
 class Create(msgspec.Struct, frozen=True):
@@ -136,7 +136,7 @@ class OpenSessions(msgspec.Struct, frozen=True):
 class CloseSessions(msgspec.Struct, frozen=True):
     """Close the clients' sessions, so that no client sends or receives anything.
 
-    Their requests may still be queued, so `Put(table=FAIL)` comes next.
+    Their requests may still be queued, so `LoadTable(table=FAIL)` comes next.
     """
 
 
@@ -155,7 +155,7 @@ class Find(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class LogIn(msgspec.Struct, frozen=True, kw_only=True):
-    """Log in to the volume that `owner` lends, after a successful `Find`."""
+    """Log in to the volume that `owner` lends, after a successful `FindLender`."""
 
     owner: str
 
@@ -167,7 +167,7 @@ class LogOut(msgspec.Struct, frozen=True):
 
 
 class Prefer(msgspec.Struct, frozen=True, kw_only=True):
-    """Tell the clients through ALUA to prefer the path to `node`."""
+    """Ask the clients through ALUA to prefer the path to `node`."""
 
     node: str
 

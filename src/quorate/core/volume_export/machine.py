@@ -62,7 +62,7 @@ AFTER_STALL_NS = 6 * SECOND
 RETRY_NS, RETRY_NS_MAX = SECOND, 10 * SECOND
 QUICK_RETRY_NS = SECOND // 4  # Used while the next owner starts to lend.
 RETURN_NS = 4 * SECOND  # If a switchover is proceeding, the old owner has stopped lending by then.
-RETURN, LIMIT, AGAIN = "return", "limit", "again"  # Timer names.
+RETURN, LIMIT, AGAIN = "return", "limit", "again"
 _ATTACH_STEPS = (Find, LogIn)
 _RETRIED_ACTIONS = ("stop", "demote")  # These do not fail at once, because a failed stop leads to fencing.
 
@@ -347,7 +347,7 @@ class VolumeExport:
 
 
 def _goal_of(me: str, facts: Facts) -> Goal:
-    """Recover an export's goal from the kernel state. The node that clients were told to prefer is the owner."""
+    """Recover an export's goal from the kernel state. The node that clients were asked to prefer is the owner."""
     if not facts.exists:
         return Goal(GoalKind.GONE)
     if facts.table is Table.REAL:

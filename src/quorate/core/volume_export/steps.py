@@ -62,7 +62,7 @@ class Goal(msgspec.Struct, frozen=True):
 
 
 class Observations(msgspec.Struct, kw_only=True):
-    """What the state machine knows beyond the kernel state in `Facts`."""
+    """What the state machine knows beyond the `KernelState`."""
 
     must_close: bool = False  # The queued requests must not be forwarded, or have waited too long.
     found: bool = False  # The owner was found to lend its volume.

@@ -92,8 +92,8 @@ class AgentsLog:
         """Return the errors and warnings that the resource's agent has logged since `offset`, one per line as "ERROR:
         text".
 
-        If there are none and the action timed out (`late`), return the last line of any level, which shows what the
-        agent was waiting for.
+        If there are none and the action timed out, return the last line of any level, which shows what the agent was
+        waiting for.
         """
         entries = [(level, text) for name, level, text in _entries(self._read_since(offset)) if name == resource]
         errors = [f"{_LEVELS[level]}: {text}" for level, text in entries if level in _LEVELS]

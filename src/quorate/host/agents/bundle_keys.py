@@ -33,7 +33,7 @@ def prepare(
 ) -> None:
     """Write the key of a bundle node for a start, and remove it for a stop. This is called before every agent action.
 
-    `run` is the run directory, whose reserved space is used if the file system is full. Raises NoBundleKey.
+    The reserved space in `run_directory` is used if the file system is full. Raises NoBundleKey.
     """
     node = effect.meta.get(bundles.NODE, "")
     if not node or "/" in node or key_of is None:

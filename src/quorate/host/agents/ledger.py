@@ -1,8 +1,8 @@
-"""Records the agent actions in flight, in files that outlive the manager process.
+"""Records the agent actions in flight, in files that outlive the cluster manager process.
 
 An entry is written before the agent is executed and removed afterwards. A restarted manager kills the process groups of
 the actions that its predecessor left unfinished. It never kills a service that an agent started and left running, nor
-an unrelated process that reuses the PID (the start time tells them apart).
+an unrelated process that reuses the PID (the start time distinguishes them).
 
 The files are RUN_DIR/ledger/NUMBER, with tab-separated fields; a second line is added once the process exists. They
 need no fsync, because neither the processes nor the files in /run survive a reboot.
@@ -86,7 +86,9 @@ class Ledger:
                 path.unlink()
 
     def kill_orphans(self) -> list[Orphan]:
-        """Kill every action of a previous manager that is still running, and wait up to END_GRACE_S for them to exit."""
+        """Kill every action of a previous manager that is still running, and wait up to `EXIT_GRACE_S` for them to
+        exit.
+        """
         orphans: list[Orphan] = []
         waiting: list[tuple[str, str, int, int]] = []
         entries = [path for path in sorted(self.directory.glob("*")) if not path.name.startswith(self._prefix)]

@@ -31,6 +31,7 @@ _State = tuple[int, ...]  # The modification times of an agent's files.
 
 
 class _Answer(msgspec.Struct, frozen=True):
+    """A resident's reply to one action."""
     code: int
     output: str
     errors: str
@@ -43,7 +44,7 @@ _ENCODER = msgspec.json.Encoder()
 class Resident:
     """A process that keeps an agent loaded between actions.
 
-    `state` has the modification times of the agent's files when it was loaded. Raises SpawnError.
+    `modification_times` has the modification times of the agent's files when it was loaded. Raises SpawnError.
     """
 
     def __init__(self, program: Path, state: _State, environment: Mapping[str, str], directory: Path) -> None:

@@ -1,9 +1,13 @@
-"""Executes the effects RunAgent, RunFenceAgent, KillAgent and LoadMetadata on the daemon's event loop.
+"""Executes the cluster manager's effects RunAgent, RunFenceAgent, KillAgent and LoadMetadata on the daemon's event
+loop.
 
 Every RunAgent and RunFenceAgent is answered by exactly one AgentExited. The exception is an AgentExited with `alive`,
 which is followed by a second one when the process finally exits. Every LoadMetadata is answered by one MetadataLoaded.
-No answer is delivered from inside the call. Each action is recorded in the `ledger` before its program is executed, so
-that a restarted manager can find it.
+No answer is delivered from inside the call.
+
+Each action is recorded in the `ledger` (files in the run directory) before its program is executed, so that a restarted
+manager can find it. A *resident* is a process that keeps an agent loaded between actions. The *keeper* is a supervisor
+process that runs the actions that may start a service.
 """
 
 from __future__ import annotations
@@ -92,6 +96,7 @@ class AgentRunner:
         )
         self._running: dict[str, RunningProcess] = {}
         self._tasks: dict[str, asyncio.Task[ev.AgentExited]] = {}
+        # A cache by agent: the modification time of its file, and its metadata XML.
         self._metadata: dict[str, tuple[int, bytes]] = {}
         self._readers: set[asyncio.Task[None]] = set()  # Tasks that read the metadata of systemd units.
         # The waiting callbacks, by agent whose metadata is being read.
@@ -190,7 +195,7 @@ class AgentRunner:
             if operation is not None:
                 self._run_agent(msgspec.structs.replace(effect, operation=operation), is_resolved=True)
                 return
-            reason = loaded.error or "the agent cannot take over parameters while the resource runs"
+            reason = loaded.error or "the agent cannot reload its parameters while the resource runs"
             self._answer(ev.AgentExited(key=effect.key, rc=OCF_UNIMPLEMENTED, reason=reason))
 
         self._reloading.add(effect.key)
@@ -456,7 +461,7 @@ class AgentRunner:
                     self._readers.add(reader)  # The event loop keeps only a weak reference.
                     reader.add_done_callback(self._readers.discard)
                 case other:
-                    error = f"{other} is no class of agents; known are ocf, lsb, systemd, service, stonith"
+                    error = f"{other} is not an agent class; the known classes are ocf, lsb, systemd, service, stonith"
                     self._loop.call_soon(callback, ev.MetadataLoaded(agent=agent, xml=None, error=error))
         except (NoSuchAgent, OSError) as error:
             self._loop.call_soon(callback, ev.MetadataLoaded(agent=agent, xml=None, error=str(error)))
@@ -533,7 +538,7 @@ def _exit_event(
 ) -> ev.AgentExited:
     reason = exit.reason
     if exit.code < 0 and not (exit.timed_out or exit.killed):
-        reason = reason or f"the agent was ended by signal {-exit.code}"
+        reason = reason or f"the agent was killed by signal {-exit.code}"
     output, errors = exit.output.decode("utf-8", "replace"), exit.errors.decode("utf-8", "replace")
     if logged_errors:
         errors = f"{errors.rstrip()}\n{logged_errors}".lstrip()
@@ -592,5 +597,5 @@ def _metadata_error(exit: Exit) -> str:
     if exit.timed_out:
         return f"it did not answer within {METADATA_TIMEOUT_S:g} s"
     if exit.code != 0:
-        return exit.reason or f"it ended with code {exit.code}"
+        return exit.reason or f"it exited with code {exit.code}"
     return "" if b"<resource-agent" in exit.output else "it printed no metadata"

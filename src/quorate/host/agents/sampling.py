@@ -46,7 +46,7 @@ class SampleTarget(msgspec.Struct, frozen=True):
     """The processes to sample."""
 
     first: int  # The PID of the action, or of the supervisor process that runs it.
-    is_kept: bool = False  # `first` is the supervisor process.
+    is_kept: bool = False  # `pid` is the supervisor process.
     group: str = ""  # The service's cgroup, if known.
     processes: tuple[int, ...] = ()  # The service's PIDs, if known.
 

@@ -55,7 +55,7 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
     working_directory: Path = Path("/")
     variables: dict[str, str] = msgspec.field(default_factory=dict)  # Added to every agent's environment.
     secrets: Path | None = None  # The directory of the values that appear as lrm:// in the CIB.
-    bundle_key: KeyOf | None = None
+    bundle_key: KeyOf | None = None  # Returns the key for the connection to a bundle's container.
     system_bus: str | None = None  # The D-Bus address for systemd, or None for the default.
     systemd_directory: Path = Path("/run/systemd/system")
 

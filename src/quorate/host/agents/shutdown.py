@@ -24,7 +24,7 @@ STOPPING = b"stopping"
 
 class Shutdown:
     """Checks whether the whole machine is shutting down. Call `start_check` when a service has stopped, and
-    `when_known` for the result.
+    `call_with_result` for the result.
     """
 
     def __init__(self, loop: Loop) -> None:

@@ -36,7 +36,7 @@ RELOAD_S = 60.0  # The timeout of a daemon reload, during which systemd answers 
 RESTART_S = 10.0  # A failed unit's start is expected within this time after its stop.
 METADATA_S = 30.0
 GROUP_S = 1.0  # The timeout for reading a unit's cgroup. No decision depends on it.
-# On a cluster member and on a remote node, respectively.
+# The cluster's own unit on a cluster member and on a remote node, respectively.
 CLUSTER_UNITS = ("quorate.service", "quorate-remote.service")
 OVERRIDE_NAME = "50-quorate.conf"
 OVERRIDE = """\
@@ -72,9 +72,9 @@ def unit_exists(agent: str) -> bool:
 class UnitState(msgspec.Struct, frozen=True, kw_only=True):
     """The state of a systemd unit, taken from a single reply."""
 
-    load: str
-    active: str
-    sub: str
+    load: str  # LoadState
+    active: str  # ActiveState
+    sub: str  # SubState
     job: int  # The ID of the unit's queued or running job, or 0.
     is_outdated: bool  # its file has changed since systemd read it
     description: str
@@ -227,8 +227,8 @@ class UnitOperation:
             return OCF_NOT_INSTALLED, f"systemd knows no unit {self.unit}", True
 
     async def _monitor(self, settled: bool = False) -> UnitResult:
-        """Report whether the unit runs. A running unit counts even with a queued job (unless `settled`); otherwise wait
-        for the job to finish.
+        """Report whether the unit runs. A running unit counts even with a queued job (unless `wait_for_job` is set);
+        otherwise wait for the job to finish.
         """
         state = await self.query_state()
         while not state.is_settled and (settled or state.is_stopped or state.active in _TRANSITIONAL):
@@ -251,7 +251,8 @@ class UnitOperation:
             # Otherwise systemd's start rate limit may refuse the start.
             await self.call_manager("ResetFailedUnit", self.unit)
         except SystemdError as error:
-            self.wait_reason = str(error)  # The unit was never started, or this systemd does not know it.
+            # The unit was never started, or this version of systemd does not know it.
+            self.wait_reason = str(error)
         job = str(await self.call_manager("StartUnit", self.unit, "replace"))
         state = await self._wait_until_settled()
         if is_new:
@@ -341,7 +342,7 @@ class UnitOperation:
         if job_result == "dependency":
             return f"another unit that {self.unit} needs did not start"
         if job_result == "canceled":
-            return f"the start of {self.unit} was cancelled by somebody else"
+            return f"the start of {self.unit} was cancelled by another systemd client"
         return (
             f"{self.unit} does not run after its start, without an error: a condition in it is not met, or it has done its work "
             "(Type=oneshot needs RemainAfterExit=yes)"
@@ -393,7 +394,7 @@ class UnitOperation:
     async def _poll_state(self, previous: UnitState) -> UnitState:
         """Return the unit's state after a pause, or sooner if a job finishes."""
         self.wait_reason = f"{self.unit} is {previous.active} ({previous.sub})" + (
-            ", a job of it has not ended" if previous.job else ""
+            ", its job has not finished" if previous.job else ""
         )
         await self._systemd.bus.wait_for_job(previous.seen, self._pause)
         self._pause = min(self._pause * 1.5, POLL_S_MOST)

@@ -59,7 +59,8 @@ class Unanswered(SystemdError):
 class SystemdBus:
     """The D-Bus connection to systemd.
 
-    If `address` is None, the system bus is used. `ended_jobs` counts the jobs that systemd has reported as finished.
+    If `address` is None, the system bus is used. `finished_job_count` counts the jobs that systemd has reported as
+    finished.
     """
 
     def __init__(self, address: str | None) -> None:
@@ -101,7 +102,7 @@ class SystemdBus:
         return self._results.get(job, "")
 
     def watch(self, unit: str, on_stop: Callable[[str], None]) -> None:
-        """Call `on_stop` with the unit's new state whenever the unit stops, until `forget` is called. `unit` is its
+        """Call `on_stop` with the unit's new state whenever the unit stops, until `unwatch` is called. `unit` is its
         object path.
         """
         is_new = unit not in self._watched
@@ -115,7 +116,7 @@ class SystemdBus:
             self._update_match(self._bus, "RemoveMatch", unit)
 
     async def wait_for_job(self, since: int, seconds: float) -> None:
-        """Wait until `ended_jobs` differs from `since`, for at most `seconds`."""
+        """Wait until `finished_job_count` differs from `known_count`, for at most `seconds`."""
         if self.ended_jobs != since:
             return
         waiter = asyncio.get_running_loop().create_future()

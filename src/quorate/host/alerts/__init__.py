@@ -1,3 +1,5 @@
-"""The host side of alerts: the alert journal, running alert agents, and receiving operators' answers to alerts that ask
-for a decision.
+"""The host side of alerts: the alert journal, the execution of alert agents, and the handling of operators' answers.
+
+An alert can ask the operator for a decision, such as whether to fail over now. The operator answers with a signed
+token, usually by clicking a link in the alert.
 """

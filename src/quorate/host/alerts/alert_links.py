@@ -1,10 +1,10 @@
-"""Builds the links in alerts: a link to the incident in the web console, and links with which an operator answers an
-alert.
+"""Builds the links in alerts: a link to the incident in the web console, and signed links with which an operator
+answers an alert that asks for a decision. The alert runner and the alert service use it.
 
 The incident link gives the on-call operator read-only access without a session. The peer RPC service stores the signing
 key and the console's URL in a file, the console registry (`Book`, see `peer_requests/console`). If no console is
-reachable from other machines, there is no incident link. The console finds the incident only when the link is opened,
-because the alert is sent while the incident is still in progress.
+reachable from other machines, there is no incident link. The console looks up the incident only when the link is
+opened, because the alert is sent while the incident is still in progress.
 """
 
 from __future__ import annotations
@@ -24,7 +24,8 @@ from quorate.model.signed import sign, signature
 from quorate.model.state.console import DAY, DUTY, Book, Duty
 from quorate.model.untrusted import decode_json
 
-DUTY_PATH = "/duty"
+DUTY_PATH = "/duty"  # the console's page for the on-call operator
+# the kinds of alert that get an incident link
 INCIDENT_KINDS = ("node", "fencing", "fencing-owed", "takeover", "resource")
 
 
@@ -80,7 +81,10 @@ class Links:
         self._registry_path = registry_path
 
     def token(self, question: alerts.TakeoverQuestion, decision: str, addressee: str, until: int) -> str:
-        """Return a signed token for one possible answer to a question, or "" if there is no usable key."""
+        """Return a signed token for one possible answer to a question, or "" if there is no usable key.
+
+        `addressee` is the alert's recipient, and `until` is the expiry time in seconds since the epoch.
+        """
         signing_keys = self._keys()
         if not signing_keys:
             return ""
@@ -91,6 +95,7 @@ class Links:
         return answers.sign(answer, signing_keys[0])
 
     def url(self, token: str) -> str:
+        """Return the link that submits `token`, or "" if neither a receiver nor a console is available."""
         if self._base:
             return f"{self._base}{PATH}?t={quote(token)}"
         registry = load_registry(self._registry_path) if self._registry_path else Book()

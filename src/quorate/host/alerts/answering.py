@@ -1,8 +1,8 @@
-"""Handles an operator's answer to an alert that arrives over HTTP: extracts the token and passes it to the manager,
-which validates it.
+"""Handles an operator's answer to an alert that arrives over HTTP. The answer is a signed token, which this module
+extracts and passes to the manager (the node's main cluster daemon) for validation.
 
-Both the answer receiver and the web console call `respond`, which decides what a request does and what the response
-says. Each of them only renders the response on its own page.
+Both the standalone answer receiver and the web console call `respond`, which decides what a request does and what the
+response says. Each of them only renders the response on its own page.
 
 Opening a link (GET) changes nothing, because mail filters and link previews open links too. The page has a button, and
 its POST submits the answer. Programs POST directly, and get JSON if they ask for it.
@@ -49,7 +49,7 @@ _BUTTONS = {"now": "Take over now", "no": "Do not take over"}
 
 
 class Refused(Exception):
-    """A request is rejected. The exception has the HTTP `status` and a one-sentence localized message in `said`."""
+    """Raised to reject a request. It carries the HTTP `status` and a one-sentence localized message in `said`."""
 
     def __init__(self, status: int, said: Said) -> None:
         super().__init__(in_words(said))
@@ -72,7 +72,9 @@ class Response(msgspec.Struct, frozen=True):
     button: str = ""  # the label of the button that submits `token`; "" for a page without a button
 
     def as_json(self, message: str) -> dict[str, object]:
-        """Return the response as a JSON object. `message` is `said` in the client's language."""
+        """Return the response as a JSON object. The argument `message` is the response's message in the client's
+        language.
+        """
         return {"status": self.status, "message": message}
 
 
@@ -116,8 +118,8 @@ def parse_fields(text: str) -> dict[str, list[str]]:
 async def respond(manager: Path, request: HttpRequest, client: str) -> Response:
     """Return the response to a GET, HEAD or POST request.
 
-    `manager` is the path of the manager's socket. `client` names the process that forwards the answer. Raises Refused
-    or ManagerUnavailable.
+    `manager_socket` is the path of the manager's socket. `client` names the process that forwards the answer. Raises
+    Refused or ManagerUnavailable.
     """
     token = request.token
     if request.method != "POST":

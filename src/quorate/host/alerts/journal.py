@@ -1,4 +1,5 @@
-"""Persists the alert records in two journal files, one in the run directory and one in the state directory.
+"""Persists the alert records (such as alerts queued for delivery), so that a restarted manager daemon can resume
+sending them. There are two journal files, one in the run directory and one in the state directory.
 
 The file in the run directory is written synchronously. It survives a manager that is killed right after it learned of
 an event. It needs no flush, so the event loop does not wait for a disk. The file in the state directory is written and
@@ -9,8 +10,8 @@ A record consists of its length, a CRC, its sequence number and its payload. A t
 reported.
 
 If a directory cannot be written (full, read-only), the error is reported once. The unwritten records stay in memory and
-are written before the next record. The core bounds the size of both files: it compacts everything into one record long
-before they grow large.
+are written before the next record. The core (the manager's I/O-free logic) bounds the size of both files: it compacts
+everything into one record long before they grow large.
 """
 
 from __future__ import annotations
@@ -33,14 +34,15 @@ from quorate.model import alerts
 
 Report = Callable[[str, str, dict[str, str]], None]
 NAME = "alerts.journal"
-_HEADER = struct.Struct(">II")
+_HEADER = struct.Struct(">II")  # the length and the CRC of the record's body
 _NUMBER = struct.Struct(">Q")
 
 
 class AlertJournal:
     """The alert records, stored in one file in the run directory and one in the state directory.
 
-    `report(severity, code, fields)` logs a problem. It is also called from the writer thread.
+    `report(severity, code, fields)` logs a problem. It is also called from the writer thread. `guard` keeps an internal
+    error in the journal from crashing the manager.
     """
 
     def __init__(self, run: Path, state: Path, report: Report, guard: Guard | None = None) -> None:
@@ -123,7 +125,7 @@ class _File:
         offset = number = 0
         while offset < len(data):
             if len(data) - offset < _HEADER.size:
-                self._report_problem("warning", "its last record is cut off")
+                self._report_problem("warning", "its last record is truncated")
                 break
             length, crc = _HEADER.unpack_from(data, offset)
             body = data[offset + _HEADER.size : offset + _HEADER.size + length]

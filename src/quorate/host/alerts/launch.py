@@ -23,7 +23,7 @@ def main(user: str, uid: str, gid: str, program: str) -> int:
         entries = sys.stdin.buffer.read().split(b"\0") + file.read().split(b"\0")
     variables = {name: value for name, equals, value in (entry.partition(b"=") for entry in entries) if equals}
     os.dup2(os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC), 0)
-    # the interpreter ignores these, and the program would inherit that
+    # the interpreter ignores these signals, and the program would inherit that
     for ignored in (signal.SIGPIPE, signal.SIGXFSZ):
         signal.signal(ignored, signal.SIG_DFL)
     os.initgroups(user, int(gid))

@@ -1,7 +1,8 @@
-"""The answer receiver: a small HTTP server, in its own process, that turns a click on a link in an alert into a request
-to the manager.
+"""The answer receiver: a small HTTP server, in its own process, that turns an operator's click on a link in an alert
+into a request to the manager (the node's main cluster daemon). The link carries a signed token with the operator's
+decision.
 
-It holds no key, decides nothing and has no privileges. The peer RPC service forwards the token to the manager
+The receiver holds no key, decides nothing and has no privileges. The peer RPC service forwards the token to the manager
 (`peer_requests/answers`), and the receiver shows the manager's reply. The module `answering` decides what a request
 does.
 
@@ -186,7 +187,7 @@ async def _read_request(exchange: Exchange, reader: asyncio.StreamReader, writer
         if (request := exchange.receive_data(data)) is not None:
             return request
         writer.write(exchange.continue_response())
-    raise ConnectionResetError(None, "closed before the request was whole")
+    raise ConnectionResetError(None, "closed before the request was complete")
 
 
 def _render_response(exchange: Exchange, cluster: str, response: Response, message: str) -> bytes:

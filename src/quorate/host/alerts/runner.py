@@ -1,5 +1,5 @@
-"""Runs alert agents with Pacemaker's alert environment and the least privileges, and kills the agent's process group at
-the timeout.
+"""Runs alert agents for the manager (the node's main cluster daemon), with Pacemaker's alert environment and the least
+privileges, and kills the agent's process group at the timeout.
 
 If the manager runs as root, an agent runs as the user that quorate.toml configures (`alerts.user`). The default is
 hacluster if that user exists (as under Pacemaker), and nobody otherwise. The agent gets no arguments and empty standard
@@ -79,7 +79,7 @@ def account_of(name: str) -> _Account:
             continue
         return account if account.pw_uid != 0 else None
     raise NoUser(
-        f"there is no user {name or ' or '.join(USERS)}; make it, or name another as alerts.user in quorate.toml"
+        f"there is no user {name or ' or '.join(USERS)}; create it, or set alerts.user to another user in quorate.toml"
     )
 
 
@@ -89,7 +89,9 @@ class _Accounts:
     def __init__(self, loop: Loop, name: str) -> None:
         self._loop = loop
         self._name = name
+        # empty until a lookup succeeds; a list, because None is a valid account
         self._cached: list[_Account] = []
+        # (callback, timeout timer) by request ID
         self._waiting: dict[int, tuple[AccountCallback, Timer]] = {}
         self._last_request = 0
         self._lookup_running = False
@@ -115,7 +117,7 @@ class _Accounts:
         callback, _ = self._waiting.pop(number)
         name = self._name or " or ".join(USERS)
         callback(
-            _LookupTimeout(f"this machine does not tell who {name} is; ask it with: getent passwd {name.split()[0]}")
+            _LookupTimeout(f"the lookup of user {name} timed out; check it with: getent passwd {name.split()[0]}")
         )
 
     def _look_up(self) -> None:
@@ -153,7 +155,8 @@ class AlertSettings(msgspec.Struct, frozen=True, kw_only=True):
     node: str
     cluster: str
     user: str = ""  # "" selects the default user
-    commands: Path | None = None
+    commands: Path | None = None  # a directory that is put first in the agent's PATH
+    # the directory of the alert agents that are shipped with quorate
     agents: Path = msgspec.field(default_factory=lambda: shipped("alert"))
     variables: dict[str, str] = msgspec.field(default_factory=dict)  # environment variables for every agent
 
@@ -358,7 +361,7 @@ def _exit_event(key: str, exit: Exit) -> ev.AlertExited:
     lines = exit.errors.decode("utf-8", "replace").strip().splitlines()
     reason = lines[-1].strip()[:_REASON_CHARACTERS_MAX] if lines else ""
     if exit.timed_out:
-        reason = reason or "it did not end in time"
+        reason = reason or "it timed out"
     elif exit.code < 0:
-        reason = reason or f"ended by signal {-exit.code}"
+        reason = reason or f"killed by signal {-exit.code}"
     return ev.AlertExited(key=key, rc=exit.code, timed_out=exit.timed_out, reason=reason)

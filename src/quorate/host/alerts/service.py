@@ -1,7 +1,8 @@
-"""The alert service in the manager process.
+"""The alert service in the manager process (the node's main cluster daemon).
 
-It executes the manager's alert effects (journal writes and agent runs), and verifies the answer tokens that arrive on
-the manager's socket. An answer token is a signed decision that an operator sends back in reply to an alert.
+It executes the alert effects, which are the journal writes and agent runs that the manager's I/O-free core requests. It
+also verifies the answer tokens that arrive on the manager's socket. An answer token is a signed decision that an
+operator sends back in reply to an alert.
 """
 
 from __future__ import annotations
@@ -34,7 +35,8 @@ _RC_DISABLED = 1
 class AlertService:
     """Sends alerts and accepts operators' answers, inside the manager process.
 
-    `post` delivers events to the manager. `report` logs a message, and may be called from another thread.
+    `post` delivers events to the manager. `report` logs a message, and may be called from another thread. `guard` keeps
+    an internal error in this service from crashing the manager.
     """
 
     def __init__(
@@ -96,6 +98,7 @@ class AlertService:
         return self._refuse(event) if isinstance(request, protocol.AlertRaised) and self.guard.is_disabled else event
 
     def _refuse(self, event: events.Asked) -> effects.Answer:
+        """Return the error reply that says that the alert service is disabled."""
         return reply(event, rc=_RC_DISABLED, message=next(format_parts(self._node, ["alerts"])))
 
     @guarded(None)

@@ -5,9 +5,10 @@ partition may run resources. The driver for a kind is the class `Driver(arbiter,
 after the kind. It is imported when such an arbiter is configured. Kinds that only postpone a decision are never queried
 and have no driver.
 
-A driver only executes a question. The core decides when to ask and what an answer means. `ask` always returns within
-the arbiter's `timeout_ms` (if necessary with `Verdict.SILENT` and the cause in `detail`) and never raises. It may be
-called again while an earlier question is pending; the core drops answers to old questions.
+A driver only executes a `Question`, which is one request to the arbiter, and returns an answer with a verdict. The core
+(the cluster's I/O-free logic) decides when to ask and what an answer means. `ask` always returns within the arbiter's
+`timeout_ms` and never raises: if the arbiter does not answer, the verdict is `Verdict.SILENT` and `detail` has the
+cause. It may be called again while an earlier question is pending; the core drops answers to old questions.
 """
 
 from __future__ import annotations

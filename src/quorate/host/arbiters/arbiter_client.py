@@ -1,11 +1,12 @@
-"""Passes the core's questions to the arbiter drivers and posts their answers, with one task per question.
+"""Passes requests ("questions") from the cluster's decision logic (the core) to the arbiter drivers and posts their
+answers as events, with one task per question.
 
 Arbiters are the third parties (quorum disk, lock service, witness, ...) that help to decide whether a partition may run
 resources. `try_arbiters` also tests each of them once, without a running cluster.
 
 Bounds: the core asks each arbiter one question at a time. A question that exceeds the arbiter's `timeout_ms` by
-`MARGIN_SECONDS` is cancelled and answered with SILENT. If a driver cannot be opened or raises an exception, the answer
-is SILENT and includes the cause.
+`MARGIN_SECONDS` is cancelled and gets the verdict SILENT (no answer). If a driver cannot be opened or raises an
+exception, the verdict is also SILENT, and the answer includes the cause.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ from quorate.model.files.authkey import AuthKeyError
 from quorate.model.settings import SerialLink, Settings
 
 MARGIN_SECONDS = 0.5
-SHUTDOWN_SECONDS = 3.0  # time for releases that are in flight when the manager exits
+SHUTDOWN_SECONDS = 3.0  # how long to wait for lease releases that are in flight when the manager exits
 # something that a driver needs may not be ready yet, such as a file or the correct time
 OPEN_AGAIN_SECONDS = 5.0
 TASKS_MAX = 64
@@ -90,7 +91,7 @@ class ArbiterClient:
 
     def ask(self, question: Question) -> None:
         if len(self._tasks) >= TASKS_MAX:
-            self._post(_silent(question, "too many questions are open"))
+            self._post(_silent(question, "too many questions are pending"))
             return
         self._start_task(self._ask_and_post(question))
 

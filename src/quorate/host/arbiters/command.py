@@ -1,13 +1,13 @@
-"""Arbiter driver for a custom health check: a program whose exit code says whether this node is fit to continue. It can
-only veto.
+"""Arbiter driver for a custom health check: a program whose exit code says whether this node is fit to continue. An
+arbiter is a third party that helps to decide whether a partition may run resources; this kind can only veto.
 
 Options: `command` is an absolute path with arguments, quoted as in a shell but run without one. `clear` lists the exit
-codes that mean "no objection", separated by commas (default 0).
+codes that give the verdict CLEAR (no objection), separated by commas (default 0).
 
-Any other exit code gives the verdict OBJECTS. A program that cannot be executed, times out or is killed by a signal
-gives SILENT. Both verdicts withdraw the permission to run resources, but are reported as different causes. A program
-that times out is killed with its whole process group. While one survives the kill, no second one is started. The first
-line of the output is the reason shown to the operator.
+Any other exit code gives the verdict OBJECTS (a veto). A program that cannot be executed, times out or is killed by a
+signal gives SILENT (no answer). Both verdicts withdraw the permission to run resources, but are reported as different
+causes. A program that times out is killed with its whole process group. While one survives the kill, no second one is
+started. The first line of the output is the reason shown to the operator.
 
 The program's environment contains PATH, LC_ALL, QUORATE_ARBITER, QUORATE_CLUSTER, QUORATE_NODE, QUORATE_NODE_ID and
 QUORATE_MEMBERS.
@@ -29,13 +29,13 @@ from quorate.model.arbiters import Arbiter, ArbiterAnswer, Question, Verdict
 REASON_CHARACTERS_MAX = 200
 _OPTIONS = ("command", "clear", "reboot")
 _ARGUMENTS_MAX = 64
-_SHARE_OF_TIMEOUT = 0.9
+_SHARE_OF_TIMEOUT = 0.9  # the fraction of the arbiter's timeout that the program may use
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
 class CheckCommand(msgspec.Struct, frozen=True, kw_only=True):
     argv: tuple[str, ...]
-    clear: frozenset[int]
+    clear: frozenset[int]  # the exit codes that mean "no objection"
 
 
 def read_options(name: str, options: Mapping[str, str]) -> CheckCommand:
@@ -48,7 +48,7 @@ def read_options(name: str, options: Mapping[str, str]) -> CheckCommand:
     try:
         argv = tuple(shlex.split(options.get("command", "")))
     except ValueError as error:
-        raise ValueError(f"arbiter {name}: command cannot be read: {error}; close what is quoted") from None
+        raise ValueError(f"arbiter {name}: command cannot be read: {error}; close the quotation") from None
     if not argv:
         raise ValueError(f"arbiter {name}: there is no command; name a program under `command`")
     if not argv[0].startswith("/") or "\0" in "".join(argv) or len(argv) > _ARGUMENTS_MAX:
@@ -75,7 +75,7 @@ class Driver:
         """Run the program and return its verdict. Questions that arrive while it runs share the result of that run."""
         if self._survivor and Path(f"/proc/{self._survivor}").exists():
             return self._answer(
-                question, Verdict.SILENT, f"{self._check.argv[0]} (process {self._survivor}) cannot be ended"
+                question, Verdict.SILENT, f"{self._check.argv[0]} (process {self._survivor}) cannot be killed"
             )
         self._survivor = 0
         try:
@@ -83,14 +83,14 @@ class Driver:
         except SpawnError as error:
             return self._answer(question, Verdict.SILENT, f"{error}; install it or correct `command`")
         except TimeoutError:
-            return self._answer(question, Verdict.SILENT, f"{self._check.argv[0]} does not end; see what it waits for")
+            return self._answer(question, Verdict.SILENT, f"{self._check.argv[0]} does not exit; check what it is waiting for")
         if result.timed_out or result.survives:
-            cause = "could not be ended" if result.survives else f"did not end within {self._timeout_s:.1f} s"
+            cause = "could not be killed" if result.survives else f"did not exit within {self._timeout_s:.1f} s"
             return self._answer(question, Verdict.SILENT, f"{self._check.argv[0]} {cause}")
         reason = _reason(result)
         if result.code < 0:
             return self._answer(
-                question, Verdict.SILENT, f"{self._check.argv[0]} was ended by signal {-result.code}{reason}"
+                question, Verdict.SILENT, f"{self._check.argv[0]} was killed by signal {-result.code}{reason}"
             )
         verdict = Verdict.CLEAR if result.code in self._check.clear else Verdict.OBJECTS
         return self._answer(question, verdict, f"{self._check.argv[0]} exit {result.code}{reason}")

@@ -1,11 +1,12 @@
-"""Arbiter driver for the quorum disk: it forwards questions to this node's disk process over a local socket.
+"""Arbiter driver for the quorum disk, a shared disk that helps to decide whether a partition may run resources. The
+driver forwards each request (`Question`) to this node's disk process over a local socket.
 
 The disk process owns the node's slot on the disk and does all reads and writes (`host/disk/service`). It always answers
-a pending question a tenth before `timeout_ms`. A SILENT verdict produced here therefore means that the process is
-missing or hangs.
+a pending question before `timeout_ms` has passed, with a tenth to spare. A SILENT verdict (no answer) produced here
+therefore means that the process is missing or hangs.
 
-For a disk that a pending settings change adds (`host/disk/coming`), the disk process is started when the disk is asked,
-and the driver waits for it.
+If a pending settings change adds a disk (`host/disk/coming`), its disk process is started when the disk is first
+queried, and the driver waits for it.
 """
 
 from __future__ import annotations
@@ -57,7 +58,7 @@ class Driver:
         except TimeoutError:
             return self._silent(question, f"the disk process has not answered within {self._arbiter.timeout_ms} ms")
         except OSError as error:
-            return self._silent(question, f"the disk process is not there ({error.strerror or error})")
+            return self._silent(question, f"the disk process is not running ({error.strerror or error})")
         finally:
             if self._waiting.get(question.key) is future:
                 del self._waiting[question.key]
@@ -91,7 +92,7 @@ class Driver:
         await writer.drain()
 
     async def _read(self, reader: asyncio.StreamReader) -> None:
-        cause = "the disk process ended the connection"
+        cause = "the disk process closed the connection"
         frame_reader = frames.FrameReader(FRAME_BYTES_MAX)
         try:
             while data := await reader.read(FRAME_BYTES_MAX):

@@ -1,5 +1,5 @@
-"""A small HTTP/1.1 client on asyncio and h11 for the arbiters' JSON APIs, with keep-alive, verified TLS and bounded
-responses.
+"""A small HTTP/1.1 client on asyncio and h11, with keep-alive, verified TLS and bounded responses. The drivers for
+arbiters (external tie-breakers such as the lock service and the witness) use it to call their JSON APIs.
 
 Use it only for idempotent requests: if a kept-alive connection turns out to be closed, the request is resent on a new
 one. The caller sets the time limit (`asyncio.timeout`). A connection whose response was not read completely is not
@@ -39,11 +39,11 @@ def split(url: str) -> SplitResult:
         parts = urlsplit(url)
         port = parts.port
     except ValueError as error:
-        raise ValueError(f"{shown!r} is no address: {error}") from None
+        raise ValueError(f"{shown!r} is not a valid URL: {error}") from None
     if parts.scheme not in ("http", "https") or not parts.hostname or port == 0:
-        raise ValueError(f"{shown!r} is no address: write https://HOST:PORT")
+        raise ValueError(f"{shown!r} is not a valid URL: write https://HOST:PORT")
     if parts.query or parts.fragment or parts.username:
-        raise ValueError(f"{shown!r}: leave out what is before the host or behind the path")
+        raise ValueError(f"{shown!r}: remove the user name, the query and the fragment")
     return parts
 
 
@@ -112,7 +112,7 @@ class HttpClient:
             is_complete = connection.state.our_state is h11.DONE and connection.state.their_state is h11.DONE
             return answer
         except h11.ProtocolError as error:
-            raise HttpError(f"{self.origin}: does not speak HTTP as it should: {error}") from None
+            raise HttpError(f"{self.origin}: HTTP protocol error: {error}") from None
         finally:
             if is_complete and len(self._idle) < IDLE_MAX:
                 connection.state.start_next_cycle()
@@ -145,7 +145,7 @@ class HttpClient:
             elif isinstance(event, h11.EndOfMessage):
                 return HttpAnswer(status=status, body=bytes(received))
             elif isinstance(event, h11.ConnectionClosed):
-                raise HttpError(f"{self.origin}: ended in the middle of an answer")
+                raise HttpError(f"{self.origin}: closed the connection in the middle of a response")
 
     def close(self) -> None:
         while self._idle:

@@ -1,11 +1,13 @@
-"""Arbiter driver for the lock service (`quorate-arbiter`). Each question is one HTTP request, and each response becomes
-one verdict.
+"""Arbiter driver for the lock service (`quorate-arbiter`), which grants a lease to one partition at a time. An arbiter
+is a third party that helps to decide whether a partition may run resources. Each `Question` (acquire, renew, release or
+inspect the lease) is one HTTP request, and each response becomes one `Verdict`, such as GRANTED or HELD.
 
 The options are defined in `model/arbiters`: `url`; `token_file` (the client's token, readable only by root); `name`
 (the lock's name, by default the cluster's); `server_ca` (the CA of the service's certificate, by default the system's
 CAs); `insecure` (allows plain http).
 
-A response is trusted only if it is complete and matches the question. Anything else gives `SILENT` with the cause.
+A response is trusted only if it is complete and matches the question. Anything else gives the verdict `SILENT` (no
+answer) with the cause.
 """
 
 from __future__ import annotations
@@ -37,7 +39,7 @@ class LockAnswer(msgspec.Struct, frozen=True, kw_only=True):
     outcome: str
     lock: str = ""
     owner: str = ""
-    token: _Number = 0
+    token: _Number = 0  # the number of the grant; not the client's authentication token
     expires_in_ms: _Number = 0
     epoch: _Number = 0
     lineage: _Number = 0
@@ -76,7 +78,7 @@ def read_token(path: str) -> str:
     except NotText:
         token, mode = "", stat.S_IRUSR
     if mode & (stat.S_IRWXG | stat.S_IRWXO):
-        raise ValueError(f"token_file {path}: others may touch it; chmod 600 {path}")
+        raise ValueError(f"token_file {path}: is accessible to other users; chmod 600 {path}")
     if (
         not token
         or len(data) > TOKEN_BYTES_MAX
@@ -101,7 +103,7 @@ class Driver:
             raise ValueError(f"arbiter {arbiter.name}: insecure is {insecure!r}: true or false")
         if not url.startswith("https://") and insecure != "true":
             raise ValueError(
-                f"arbiter {arbiter.name}: {url} is not https: the token could be read on the way; set insecure = true if it may be"
+                f"arbiter {arbiter.name}: {url} is not https: the token could be read in transit; set insecure = true to accept that"
             )
         try:
             self._context = tls.client_context(options.get("server_ca", ""))
@@ -138,12 +140,12 @@ class Driver:
         try:
             lock_answer = decode_lock_answer(answer.body)
         except msgspec.DecodeError:
-            return _silent(question, f"{origin}: its answer is none of a lock service")
+            return _silent(question, f"{origin}: the response is not from a lock service")
         verdict = verdict_of(lock_answer, question)
         if verdict is None or f"/v1/locks/{lock_answer.lock}" != self._path:
             return _silent(
                 question,
-                f"{origin}: its answer ({lock_answer.outcome!r} for {lock_answer.owner!r}) does not fit what was asked",
+                f"{origin}: its answer ({lock_answer.outcome!r} for {lock_answer.owner!r}) does not match the request",
             )
         return ArbiterAnswer(
             arbiter=question.arbiter,

@@ -1,13 +1,14 @@
 """Arbiter driver for reference addresses (ping nodes): hosts, such as a router or a switch, that must respond before
 this node concludes that it is not the isolated one.
 
-It is a veto, never a vote. Both partitions may reach the router, so a CLEAR verdict alone decides nothing.
+An arbiter is a third party that helps to decide whether a partition may run resources. This kind is a veto, never a
+vote: both partitions may reach the router, so the verdict CLEAR (no objection) alone decides nothing.
 
 Options: `addresses` (IPv4 and IPv6, separated by commas); `need` (how many must respond, default 1); `method` (`icmp`,
 `arp` for ARP and Neighbour Discovery, or `either`; default icmp); `interface` (probe only through this interface).
 
-If too few addresses respond, the verdict is OBJECTS. If no probe could be sent (no socket, no permission), it is
-SILENT. An address that this node holds itself proves nothing, and never counts as responding.
+If too few addresses respond, the verdict is OBJECTS (a veto). If no probe could be sent (no socket, no permission), it
+is SILENT (no answer). An address that this node holds itself proves nothing, and never counts as responding.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ _SHARE_OF_TIMEOUT = 0.9  # the rest covers event loop delays, so that the answer
 
 class References(msgspec.Struct, frozen=True, kw_only=True):
     addresses: tuple[str, ...]
-    need: int
+    need: int  # how many of the addresses must respond
     method: str
     interface: str
 
@@ -45,17 +46,17 @@ def read_options(name: str, options: Mapping[str, str]) -> References:
     addresses = tuple(dict.fromkeys(options.get("addresses", "").replace(",", " ").split()))
     if not 1 <= len(addresses) <= ADDRESSES_MAX:
         raise ValueError(
-            f"arbiter {name}: {len(addresses)} addresses; name 1 to {ADDRESSES_MAX} under `addresses`, as the router's"
+            f"arbiter {name}: {len(addresses)} addresses; name 1 to {ADDRESSES_MAX} under `addresses`, such as the router's"
         )
     for address in addresses:
         try:
             parsed = ip_address(address)
         except ValueError:
             raise ValueError(
-                f"arbiter {name}: {address} is no IP address; write addresses, not names (DNS may be gone when it counts)"
+                f"arbiter {name}: {address} is not an IP address; write addresses, not names (DNS may be down during a failure)"
             ) from None
         if parsed.is_multicast or parsed.is_loopback or parsed.is_unspecified:
-            raise ValueError(f"arbiter {name}: {address} says nothing of the network; name a router or a switch")
+            raise ValueError(f"arbiter {name}: {address} does not test the network; name a router or a switch")
     need, method = options.get("need", "1"), options.get("method", "icmp")
     if not (need.isascii() and need.isdigit() and 1 <= int(need) <= len(addresses)):
         raise ValueError(f"arbiter {name}: need = {need} of {len(addresses)} addresses; use 1 to {len(addresses)}")

@@ -1,5 +1,5 @@
-"""TLS for arbiter connections: client and server contexts, and a clear one-sentence message for each kind of
-certificate failure.
+"""TLS for connections to arbiters (external tie-breakers such as the lock service and the witness): client and server
+contexts, and a clear one-sentence message for each kind of certificate failure. "Authority" means the CA certificate.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ def _check_readable(path: str, label: str) -> None:
         with open(path, "rb") as file:
             file.read(1)
     except OSError as error:
-        raise TlsError(f"{label} {path}: cannot be read: {error.strerror}; correct its place or its rights") from None
+        raise TlsError(f"{label} {path}: cannot be read: {error.strerror}; correct its path or its permissions") from None
 
 
 def server_context(certificate: str, key: str, *, checks_time: bool = True) -> ssl.SSLContext:
@@ -109,7 +109,7 @@ def validity_problem(certificate: str, *, soon_days: int = 0) -> str:
     if now >= end:
         return f"certificate {certificate}: has expired on {parsed.not_valid_after_utc:%F}; renew it"
     if now >= end - soon_days * 86_400:
-        return f"certificate {certificate}: expires on {parsed.not_valid_after_utc:%F}; renew it before"
+        return f"certificate {certificate}: expires on {parsed.not_valid_after_utc:%F}; renew it before then"
     return ""
 
 
@@ -120,7 +120,7 @@ def format_connection_error(error: BaseException, origin: str, *, authority: str
     if isinstance(error, ssl.SSLCertVerificationError):
         return (
             f"{origin}: its certificate is not accepted: {error.verify_message.rstrip('.')}; "
-            f"correct the certificate, or name who signed it by {authority}"
+            f"correct the certificate, or specify its CA with {authority}"
         )
     if isinstance(error, ssl.SSLError):
         return f"{origin}: TLS failed: {(error.reason or 'the connection was cut').lower().replace('_', ' ')}; is it https?"

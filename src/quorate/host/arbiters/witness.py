@@ -1,10 +1,12 @@
-"""Arbiter driver for the witness (`quorate-witness`), a service on a third machine.
+"""Arbiter driver for the witness (`quorate-witness`), a service on a third machine that helps to decide whether a
+partition may run resources.
 
-The node reports its state to the witness continuously, and asks it for the grant that lets its partition run resources.
-For the options, see `model/arbiters.KIND_OPTIONS`.
+The node reports its state to the witness continuously, and asks it for the grant (a lease) that lets its partition run
+resources. The reported state comes from the socket of the manager (the node's main cluster daemon), so a node whose
+manager hangs reports nothing. For the options, see `model/arbiters.KIND_OPTIONS`.
 
-A response is trusted only if it is complete and matches the question. Anything else gives `SILENT` with the cause. The
-reported state comes from the local manager's socket, so a node whose manager hangs reports nothing.
+A response is trusted only if it is complete and matches the request (`Question`). Anything else gives the verdict
+`SILENT` (no answer) with the cause.
 """
 
 from __future__ import annotations
@@ -26,7 +28,7 @@ from quorate.model.messages import protocol
 REPORT_MS_DEFAULT = 1_000
 _OPTIONS = ("url", "server_ca", "token_file", "insecure", "report_ms")
 _SERVICES_EVERY = 3  # the active resources are recounted once in this many reports
-_LEAVING_SECONDS = 1.0
+_LEAVING_SECONDS = 1.0  # the timeout for the final report, which says that this node is leaving
 _ACTIVE_CODES = frozenset({"0", "8", "190", "191"})  # OCF exit codes of an active resource
 
 
@@ -51,8 +53,8 @@ class Driver:
                 raise ValueError(f"arbiter {arbiter.name}: option {needed} is missing")
         if not options["url"].startswith("https://") and options.get("insecure") != "true":
             raise ValueError(
-                f"arbiter {arbiter.name}: {options['url']} is not https: the token could be read on the way; "
-                'set insecure = "true" if it may be'
+                f"arbiter {arbiter.name}: {options['url']} is not https: the token could be read in transit; "
+                'set insecure = "true" to accept that'
             )
         try:
             self._context = tls.client_context(options.get("server_ca", ""))
@@ -65,7 +67,7 @@ class Driver:
         self._report_s = int(options.get("report_ms", str(REPORT_MS_DEFAULT))) / 1000
         self._path = f"/v1/clusters/{surroundings.cluster}"
         self._facts_source = ManagerFactsSource(surroundings)
-        self._highest_token = 0
+        self._highest_token = 0  # the highest grant number that the witness has returned
         self._reporting: asyncio.Task[None] | None = None
         self.begin()
 
@@ -135,15 +137,15 @@ class Driver:
         try:
             lock_answer = decode_lock_answer(answer.body)
         except msgspec.DecodeError:
-            return _silent(question, f"{origin}: its answer is none of a witness")
+            return _silent(question, f"{origin}: the response is not from a witness")
         verdict = verdict_of(lock_answer, question)
         if verdict is None or lock_answer.lock != self._surroundings.cluster:
-            return _silent(question, f"{origin}: its answer ({lock_answer.outcome!r}) does not fit what was asked")
+            return _silent(question, f"{origin}: its answer ({lock_answer.outcome!r}) does not match the request")
         if verdict is Verdict.GRANTED and lock_answer.token < self._highest_token:
             return _silent(
                 question,
                 f"{origin}: its token has gone back from {self._highest_token} to {lock_answer.token}: it has lost its store, or two "
-                "witnesses answer there; it is not believed",
+                "witnesses answer there; it is not trusted",
             )
         self._highest_token = max(self._highest_token, lock_answer.token)
         return ArbiterAnswer(

@@ -1,1 +1,3 @@
-"""The detector's looks at nodes and networks, for `quorate detect`. What they mean is `core/detector`."""
+"""The probes of nodes and networks for the split-brain detector (`quorate detect`). `core/detector` interprets their
+results.
+"""

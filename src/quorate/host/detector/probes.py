@@ -1,7 +1,9 @@
-"""Runs one round of the split-brain detector's probes, on all nodes, services and virtual (floating) IPs in
-detect.toml.
+"""Runs one round of the probes of the split-brain detector (`quorate detect`), on all nodes, services and virtual
+(floating) IPs in detect.toml.
 
-The probes run concurrently, each with its own timeout. A probe that could not be run is reported as a `ProbeFailure`.
+The probes run concurrently, each with its own timeout. Their results form an `Observation`, which `core/detector`
+evaluates. Most results are a `Truth`: YES, NO or UNKNOWN. A probe that could not be run is reported as a
+`ProbeFailure`.
 """
 
 from __future__ import annotations
@@ -87,10 +89,10 @@ async def _probe_http(service: WatchedService, target: str, port: int) -> tuple[
         if status != service.status if service.status else status >= 400:
             return False, f"HTTP status {status}"
         if service.text.encode() not in body:
-            return False, f"the answer does not have {service.text!r}"
+            return False, f"the answer does not contain {service.text!r}"
         return True, ""
     except h11.RemoteProtocolError as error:
-        return False, f"what answers is no HTTP: {error}"
+        return False, f"the response is not valid HTTP: {error}"
     finally:
         writer.close()
 
@@ -303,7 +305,7 @@ class Prober:
             if not route.is_local:
                 return route.interface
         raise ProbeError(
-            "this machine holds a floating address and has no way to another node: who else holds it cannot be asked"
+            "this machine holds a virtual IP and has no route to another node, so it cannot check who else holds it"
         )
 
     async def _load_keepalived_configurations(self, failures: list[ProbeFailure]) -> dict[str, KeepalivedConf]:

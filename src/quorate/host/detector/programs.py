@@ -50,5 +50,5 @@ class ProbePrograms:
                 running.kill()
                 raise
         if outcome.timed_out or outcome.survives:
-            raise ProbeError(f"{' '.join(argv)[:200]} did not end within {timeout_s:g} s")
+            raise ProbeError(f"{' '.join(argv)[:200]} did not exit within {timeout_s:g} s")
         return outcome

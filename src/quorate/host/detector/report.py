@@ -1,5 +1,8 @@
-"""Formats the split-brain detector's findings as text, as JSON, as a monitoring plugin's status line, or as Prometheus
-metrics.
+"""Formats the findings of the split-brain detector (`quorate detect`) as text, as JSON, as a monitoring plugin's status
+line, or as Prometheus metrics.
+
+An `Observation` holds the raw results of one round of probes, and a `Judgement` is one finding that was derived from
+them.
 """
 
 from __future__ import annotations
@@ -109,7 +112,7 @@ def metrics(findings: Sequence[Judgement], observation: Observation, wall_s: int
         lines.extend(f"quorate_detect_{name}{_format_labels(labels)} {value}" for labels, value in values)
 
     add_metric("state", "0 all well, 1 warning, 2 split brain, 3 unknown.", [({}, str(int(worst(findings))))])
-    add_metric("look_timestamp_seconds", "When the last look was taken.", [({}, str(wall_s))])
+    add_metric("look_timestamp_seconds", "When the last round of probes ran.", [({}, str(wall_s))])
     add_metric(
         "split_brain", "Findings that are a split brain.", [({}, str(_count(findings, PluginState.SPLIT_BRAIN)))]
     )
@@ -143,7 +146,7 @@ def metrics(findings: Sequence[Judgement], observation: Observation, wall_s: int
     )
     add_metric(
         "address_cards",
-        "How many cards answer for the address.",
+        "How many NICs answer for the address.",
         [({"address": a.address}, str(len(a.macs))) for a in observation.addresses if a.could_ask],
     )
     return "\n".join(lines) + "\n"

@@ -1,1 +1,3 @@
-"""The quorum disk: its process, and access to the device."""
+"""The host side of the quorum disk, a shared disk that helps to decide which partition may run resources: the process
+that serves it, and access to the device.
+"""

@@ -1,7 +1,10 @@
-"""Reads and writes a quorum disk: bypassing all caches, in a dedicated thread, one operation at a time.
+"""Reads and writes a quorum disk (a shared disk that helps to decide which partition may run resources). The disk
+process and `quorate disk` use this module. I/O bypasses all caches and runs in a dedicated thread, one operation at a
+time.
 
 The disk has a header and one slot per node. A slot holds two copies of the node's record, and a block for a poison pill
-(`Letter`) that tells the node to self-fence.
+(`Letter`) that tells the node to self-fence. `form` is the module that defines the on-disk format, and a `Fault`
+describes a block that could not be decoded.
 
 A hanging disk blocks only its own thread. The pending operation completes whenever the disk responds, and no other is
 issued until then. Block devices and files are opened with O_DIRECT and O_DSYNC. A file on a file system without
@@ -115,8 +118,8 @@ class QuorumDisk:
         self.header = header
         self.keys = keys
         self._failures = 0  # consecutive failures
-        # the keys with which the header is assumed to be sealed; with a single key it is unknown whether a key rotation
-        # is in progress
+        # the keys with which the header is assumed to be authenticated; with a single key it is unknown whether a key
+        # rotation is in progress
         self._sealed_for = keys[:1]
 
     def write_record(self, slot: int, copy: int, record: Record) -> None:
@@ -168,7 +171,7 @@ class QuorumDisk:
             header = form.read_again(fresh.read(0, 8192), self.header)
             if header is None:
                 raise DiskError(
-                    f"{fresh.path}: is not the quorum disk that was here before; connect that one, or start quorate anew on this node"
+                    f"{fresh.path}: is not the quorum disk that was here before; connect that one, or restart quorate on this node"
                 )
         except (OSError, DiskError):
             fresh.close()
@@ -203,7 +206,7 @@ def open_disk(path: Path, cluster: str, keys: tuple[bytes, ...], *, writable: bo
         if header.block_bytes < logical:
             raise DiskError(
                 f"{path}: was made with blocks of {header.block_bytes} bytes, and this device writes {logical} at a time; "
-                "make it anew with `quorate disk init --force`"
+                "recreate it with `quorate disk init --force`"
             )
     except OSError as error:
         file.close()
@@ -226,7 +229,7 @@ def write_header(file: DiskFile, header: Header, keys: tuple[bytes, ...]) -> Non
 class DiskThread:
     """A thread that executes disk jobs one after another.
 
-    `outcomes` returns (key, result or exception) for the finished jobs, and the socket `readable` becomes readable when
+    `take_results` returns (key, result or exception) for the finished jobs, and `wakeup_socket` becomes readable when
     there are any. It is a daemon thread, so a hanging disk does not keep the process from exiting.
     """
 

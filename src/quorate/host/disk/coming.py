@@ -1,9 +1,9 @@
-"""The list of quorum disks that a pending settings change adds. The supervisor serves them before the new settings take
-effect.
+"""The list of quorum disks that a pending settings change adds. The supervisor (the node's parent process) starts a
+disk process for each of them before the new settings take effect.
 
 Until the change is complete, the new settings already need the disk's vote. If a node is lost at that moment, only the
-disk can give the remaining nodes quorum. The manager records a disk here when a question to it finds no disk process.
-The supervisor then starts one, and clears the list when the settings are in effect.
+disk can give the remaining nodes quorum. The manager daemon records a disk here when it queries the disk and finds no
+disk process. The supervisor then starts one, and clears the list when the settings are in effect.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ def noted(run_dir: Path) -> tuple[Arbiter, ...]:
     try:
         return decoded(_DECODER, list_path(run_dir).read_bytes())
     except (OSError, msgspec.MsgspecError):
-        return ()  # there are none, or the next question records them again
+        return ()  # there are none, or the next query to the disk records them again
 
 
 def note(run_dir: Path, arbiter: Arbiter) -> None:

@@ -1,9 +1,10 @@
-"""A node's disk process, one per arbiter of kind "disk". It is the only writer of this node's slot on the quorum disk.
+"""A node's disk process, one per quorum disk (an arbiter of kind "disk", which helps to decide which partition may run
+resources). It is the only writer of this node's slot on the disk.
 
-It writes the disk heartbeat (`core/arbitration/disk`) and answers the manager's questions on a socket. On a poison pill
-(`Letter`) it self-fences the node, whatever the manager does. While it is healthy, it updates a liveness timestamp
-(`stamp`) in shared memory for the watchdog. It is a separate process because a thread that hangs in disk I/O keeps its
-process alive even after SIGKILL, and the manager must be able to restart.
+It writes the disk heartbeat (`core/arbitration/disk`) and answers requests (`Question`) from the manager daemon on a
+socket. On a poison pill (`Letter`) it self-fences the node, whatever the manager does. While it is healthy, it updates
+a liveness timestamp (`stamp`) in shared memory for the watchdog. It is a separate process because a thread that hangs
+in disk I/O keeps its process alive even after SIGKILL, and the manager must be able to restart.
 
 The main loop polls the disk thread, the sockets and the next timer, and runs every step of the state machine. An
 operation that the disk does not answer stays in flight. The loop continues, and so do the liveness updates as long as
@@ -11,11 +12,11 @@ the state machine counts as healthy.
 
 Only one process of a node writes to a disk at a time. A new one waits until its predecessor has exited; the predecessor
 may have another arbiter name (for a disk that was being added) and another path to the same disk. A question about a
-different device gets no verdict, because the node may already have new settings while this process still has the old
-ones.
+different device is answered with SILENT (no decision), because the node may already have new settings while this
+process still has the old ones.
 
-When the key file changes, the keys are reloaded and the disk's header is sealed with them, so a key rotation needs no
-extra step for the disk.
+When the key file changes, the keys are reloaded and the disk's header is rewritten with them, so a key rotation needs
+no extra step for the disk.
 """
 
 from __future__ import annotations
@@ -87,8 +88,8 @@ def disk_keys(path: Path) -> tuple[bytes, ...]:
 
 
 class DiskService:
-    """The process that reads and writes one quorum disk. `turn` runs one iteration of the loop, and `run` loops until
-    `stopped` is set.
+    """The process that reads and writes one quorum disk. `run_once` runs one iteration of the loop, and `run` loops
+    until `stopped` is set.
     """
 
     def __init__(self, local_settings: settings.Settings, paths: places.Places, arbiter: Arbiter, log: Log) -> None:
@@ -109,7 +110,7 @@ class DiskService:
         self._disk: QuorumDisk | None = None
         self._machine: disk.DiskNode | None = None
         self._slot = -1
-        self._problem = "the disk is not open yet"
+        self._problem = "the disk is not open yet"  # why the disk cannot be used; "" once it is open
         self._open_at = 0
         self._opening = False
         self._timers = Timers()
@@ -178,7 +179,7 @@ class DiskService:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             os.close(lock)
-            self._problem = f"{self._device}: the process that used it before has not ended yet"
+            self._problem = f"{self._device}: the process that used it before has not exited yet"
             return False
         self._lock = lock
         return True
@@ -357,7 +358,7 @@ class DiskService:
                 return
             questions = [decoded(_QUESTION, frame) for frame in reader.feed(data)]
         except (OSError, frames.FrameTooLong, msgspec.MsgspecError) as error:
-            self._log.write("warning", "client-cut", {"cause": f"what it asked cannot be read: {error}"})
+            self._log.write("warning", "client-cut", {"cause": f"its request cannot be decoded: {error}"})
             self._disconnect(descriptor)
             return
         if not data:
@@ -401,7 +402,7 @@ class DiskService:
 def arbiter_of(local_settings: settings.Settings, name: str) -> Arbiter:
     """Return the quorum disk with this name, or the first one if `name` is empty.
 
-    Raises PlaceError if no such disk is configured or being added.
+    Raises PathError if no such disk is configured or being added.
     """
     pending = coming.noted(places.places(local_settings).run) if name.endswith(COMING) else ()
     for arbiter in (*local_settings.arbiters, *pending):
@@ -444,7 +445,7 @@ def main(arguments: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="quorate-disk", description="The process of one quorum disk.")
     parser.add_argument("--config", help="quorate.toml of the node")
     parser.add_argument("--arbiter", required=True, help="name of the arbiter of kind disk")
-    parser.add_argument(WAIT, action="store_true", help="be ready, and open nothing before SIGUSR1")
+    parser.add_argument(WAIT, action="store_true", help="start up, but open nothing until SIGUSR1 arrives")
     options = parser.parse_args(arguments)
     os.environ.setdefault("LC_ALL", "C.UTF-8")
     if options.wait:

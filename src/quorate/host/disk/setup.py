@@ -1,4 +1,6 @@
-"""Creates a quorum disk and changes its slots, for `quorate disk init`.
+"""Creates a quorum disk (a shared disk that helps to decide which partition may run resources) and changes its slots,
+for `quorate disk init`. Each node has one slot, to which it writes its heartbeat. `form` is the module that defines the
+on-disk format.
 
 Without `force`, a device is refused unless its first MiB is empty (a file system may start as late as 64 KiB). This
 includes another cluster's quorum disk. A device is always refused if it is in use (mounted), is being written (perhaps
@@ -64,7 +66,7 @@ def make_disk(
         needed_bytes = form.disk_bytes(block)
         if file.size < needed_bytes:
             raise DiskError(
-                f"{path}: is of the wrong size: {file.size} bytes, and a quorum disk needs {needed_bytes}; use a larger one"
+                f"{path}: is too small: {file.size} bytes, and a quorum disk needs {needed_bytes}; use a larger one"
             )
         header = Header(
             disk=os.urandom(form.ID_BYTES),
@@ -103,7 +105,9 @@ def add_slots(path: Path, cluster: str, nodes: tuple[int, ...], keys: tuple[byte
 def renew_slot(
     path: Path, cluster: str, node: int, keys: tuple[bytes, ...], pause: Callable[[float], None] = time.sleep
 ) -> None:
-    """Reinitialize a damaged slot. This erases the promises that its node recorded there, so the node must be off."""
+    """Reinitialize a damaged slot. This erases the Paxos promises that its node recorded there, so the node must be
+    off.
+    """
     disk = open_disk(path, cluster, keys)
     with _closing(disk):
         slot = disk.header.slot_of(node)
@@ -116,6 +120,7 @@ def renew_slot(
 
 
 class _closing:
+    """A context manager that closes a quorum disk's file."""
     def __init__(self, disk: QuorumDisk) -> None:
         self._disk = disk
 
@@ -134,7 +139,7 @@ def _refuse_busy(path: Path) -> None:
         os.close(os.open(path, os.O_RDONLY | os.O_EXCL | os.O_CLOEXEC))
     except OSError as error:
         if error.errno == errno.EBUSY:
-            raise DiskError(f"{path}: is in use (mounted, or part of a volume); name a device of its own") from None
+            raise DiskError(f"{path}: is in use (mounted, or part of a volume); name a dedicated device") from None
         raise DiskError(f"{path}: cannot be opened: {error.strerror}; it must be a disk that root may write") from None
 
 
@@ -160,11 +165,11 @@ def _refuse_foreign(
 
 def _describe_content(data: bytes, header: Header | Fault) -> str:
     if isinstance(header, Header):
-        return "is this cluster's quorum disk already; --force makes it anew and forgets who held what"
+        return "is this cluster's quorum disk already; --force recreates it and erases its recorded state"
     description = header.text.partition(";")[0]
     if header.blank:
         description = f"is not empty, there is something at byte {len(data) - len(data.lstrip(bytes(1)))}"
-    return f"{description}; what is on it now will be lost, so say --force if this is the right device"
+    return f"{description}; what is on it now will be lost, so use --force if this is the right device"
 
 
 def _write_slots(file: DiskFile, header: Header, slots: range | list[int], decided: int = 0) -> None:

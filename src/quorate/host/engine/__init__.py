@@ -1,3 +1,3 @@
-"""The engine process, which exchanges heartbeats and messages between the nodes, using either quorate's own engine or
-Corosync.
+"""The engine process, which provides membership and ordered messaging between the nodes (Corosync's role in a Pacemaker
+cluster), using either quorate's own heartbeat protocol or Corosync itself.
 """

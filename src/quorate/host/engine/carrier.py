@@ -1,8 +1,9 @@
-"""Checks whether this node's heartbeat NICs can send, according to the state of the interfaces.
+"""Checks whether this node's heartbeat NICs can send, according to the state of the interfaces. The engine (the
+membership and messaging process) uses this.
 
 A link's NIC is found by this node's address on the link. It is polled twice a second, and whenever the kernel reports
 an interface change. A NIC that is down, has no carrier or has lost its address is reported as a fault of its link. The
-engine's diagnosis then names the NIC, and the fencer knows that this node may be the isolated one.
+engine's diagnosis then names the NIC, and the fencing logic knows that this node may be the isolated one.
 """
 
 from __future__ import annotations
@@ -44,8 +45,8 @@ class Carriers:
     def faults(self, now: int) -> tuple[tuple[str, str], ...]:
         """Return (link, cause) for each link whose NIC cannot send.
 
-        The NICs are polled at most twice a second, or sooner after a call of `changed`. Between polls the result is
-        empty.
+        The NICs are polled at most twice a second, or sooner after a call of `on_interface_changed`. Between polls the
+        result is empty.
         """
         if now < self._poll_at or not self._links:
             return ()
@@ -72,7 +73,7 @@ def fault_of(address: str) -> str:
 
 
 def _check_nic(address: str) -> tuple[str, bool]:
-    """Return the NIC's fault as `fault_of` does, and whether the fault is a missing carrier."""
+    """Return the NIC's fault as `nic_fault` does, and whether the fault is a missing carrier."""
     try:
         nic = card_of(address)
         state = state_of(nic) if nic else None

@@ -1,10 +1,10 @@
-"""The engine process for Corosync: library handles, timers and the manager's socket around the state machine
-`CorosyncGroup` (`core/corosync`).
+"""The engine process on top of Corosync. The engine gives the manager (the daemon that runs resources) membership and
+ordered messages. This module connects the state machine `CorosyncGroup` (`core/corosync`) to the library handles, the
+timers and the manager's socket.
 
-The engine gives the manager membership and ordered messages. The manager uses the same socket and the same values as
-with the embedded engine. This process is lightweight and always drains Corosync, because a client that does not makes
-Corosync grow without bound. Whatever the manager does not read is buffered here up to a limit, beyond which the manager
-counts as gone.
+The manager uses the same socket and the same messages as with quorate's own engine. This process is lightweight and
+always drains Corosync, because Corosync grows without bound if a client does not. Whatever the manager does not read is
+buffered here up to a limit, beyond which the manager counts as gone.
 
 Corosync itself is a separate program (see `corosync_process`). While it is not running, this process waits for it. When
 it dies, the manager is notified at once that it has no engine, and all handles are recreated.
@@ -61,12 +61,17 @@ _TURNS_MAX = 10_000  # limit on multicasts per loop iteration
 _UNSAFE_NS = SECOND  # time until a Corosync with unsafe settings is checked again
 _PEER_WAIT_NS = 30 * SECOND  # after this time, a node that has not joined is logged once
 _FIRST_WAIT_NS = 15 * SECOND  # after this time, an unresponsive Corosync is logged
-STACK_BYTES = 256 * 1024  # of the thread that reconfigures Corosync; all memory of this process is locked
+# the stack size of the thread that reconfigures Corosync; all memory of this process is locked
+STACK_BYTES = 256 * 1024
 _LOGGED_BY_MANAGER = frozenset({"view", "paused"})
 
 
 class CorosyncEngine:
-    """One node's engine on Corosync. Each call of `turn` waits until the next timer at most, and then does what is due."""
+    """One node's engine on Corosync. Each loop iteration waits until the next timer at most, and then does what is due.
+
+    `stamp` reads the manager's liveness timestamp. `first_number` keeps the view numbers after a restart above those of
+    the previous run.
+    """
 
     def __init__(
         self,
@@ -93,12 +98,13 @@ class CorosyncEngine:
         self._quorum_descriptor = -1
         self._wants_group = False
         self._links = LinkWatch(node_settings)
-        self._absent_since: dict[int, int] = {}  # configured peers that are not in the ring; -1 once logged
+        # since when each configured peer has been absent from the ring; -1 once that is logged
+        self._absent_since: dict[int, int] = {}
         self._signals: socket.socket | None = None
         self._change: corosync_process.Reconfiguration | None = None
         self._pending_settings: list[
             Agreed
-        ] = []  # settings to apply; while `_change` is set, the first is being applied
+        ] = []  # settings to apply; while `_reconfiguration` is set, the first is being applied
         self._problem = ""
         self._token_ns = node_settings.token_ms * MILLISECOND
         now = clock.now()
@@ -309,6 +315,7 @@ class CorosyncEngine:
             self._log.write("warning", "peer-missing", fields)
 
     def _notice_pause(self, gap: int, now: int) -> None:
+        """Report a pause if this process has not run for more than half the token timeout."""
         if gap > self._token_ns // 2:
             self._local.on_pause(now)
             self._events.append(interface.Paused(gap_ms=gap // MILLISECOND))
@@ -389,6 +396,7 @@ class CorosyncEngine:
         )
 
     def _timeout(self) -> float:
+        """Return the seconds until the next piece of work is due, and remember that time for pause detection."""
         now = clock.now()
         due = [self._local.check_at, self._links_at]
         if self._pending_settings:
@@ -460,7 +468,7 @@ def _format_mismatch(agreed: Agreed, present: settings.Settings) -> str:
             f"the cluster is {present.cluster} to this node's engine and {agreed.cluster} in these settings; a cluster gets another "
             "name only while all its nodes are stopped"
         )
-    return f"this node (id {present.node_id}) is not in these settings; it goes on with those that it had"
+    return f"this node (id {present.node_id}) is not in these settings; it keeps its previous settings"
 
 
 def run(node_settings: settings.Settings, is_restart: bool) -> int:
@@ -486,7 +494,7 @@ def run(node_settings: settings.Settings, is_restart: bool) -> int:
 
 
 def main(arguments: list[str] | None = None) -> int:
-    return engine_process.main(run, "a restart: views are numbered above the former run's", arguments)
+    return engine_process.main(run, "this is a restart: number the views above those of the previous run", arguments)
 
 
 if __name__ == "__main__":

@@ -1,8 +1,8 @@
-"""Manages the Corosync daemon: checks its configuration before anything starts, reconfigures it, and runs it if nothing
-else does.
+"""Manages the Corosync daemon when quorate runs on top of it: checks its configuration before anything starts,
+reconfigures it, and runs it if nothing else does.
 
-If systemd or an operator has started Corosync, it is used as it is. Otherwise the supervisor runs `corosync -f` as a
-child, restarts it when it exits, and shuts it down cleanly with the node.
+If systemd or an operator has started Corosync, it is used as it is. Otherwise the supervisor (quorate's parent process
+on the node) runs `corosync -f` as a child, restarts it when it exits, and shuts it down cleanly with the node.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ _STEP_PAUSE_SECONDS = 1.0  # pause between reload steps, so that a removed link 
 
 
 def check(node_settings: settings.Settings) -> None:
-    """Check corosync.conf and the key file. Raises PlaceError, with one sentence per fault, if this node must not run
+    """Check corosync.conf and the key file. Raises PathError, with one sentence per fault, if this node must not run
     with them.
     """
     path = locations.corosync_conf_path()
@@ -103,6 +103,7 @@ class Reconfiguration(threading.Thread):
             self.problem = str(error)
 
     def _change(self, path: Path) -> str:
+        """Update corosync.conf for the new settings. Return the problem, or "" if there is none."""
         text = path.read_text(encoding="utf-8", errors="replace")
         plan = corosync_change.plan(text, self._present, self.following)
         if plan.final == text:
@@ -116,6 +117,8 @@ class Reconfiguration(threading.Thread):
         return problem if plan.is_asked else ""
 
     def _install(self, path: Path, text: str, plan: corosync_change.ReloadPlan) -> str:
+        """Write the new file and, if Corosync is running, reload it step by step. Return the problem, or "" on success.
+        """
         if not self._is_running:
             _write(path, plan.final)
             return ""
@@ -125,7 +128,7 @@ class Reconfiguration(threading.Thread):
             _write(path, step)
             if problem := _reload():
                 _write(path, text)
-                return f"Corosync does not take its new file ({problem}); it is used from the next start on"
+                return f"Corosync does not accept its new file ({problem}); it is used from the next start on"
         if plan.problem is None:
             next_path(path).unlink()
             return ""
@@ -190,6 +193,6 @@ def children() -> list[list[str]]:
             directories.make(directory, 0o755)
         except OSError as error:
             raise PlaceError(
-                f"{directory}: cannot be made, and Corosync does not start without it: {error.strerror}"
+                f"{directory}: cannot be created, and Corosync does not start without it: {error.strerror}"
             ) from None
     return [[program, "-f", "-c", str(locations.corosync_conf_path())]]

@@ -1,20 +1,22 @@
-"""The process of quorate's own engine: sockets, encryption and timers around the state machine `HeartbeatEngine`
-(`core/messaging`).
+"""The process of quorate's own engine, which replaces Corosync: sockets, encryption and timers around the state machine
+`HeartbeatEngine` (`core/messaging`).
 
 The engine provides heartbeats, membership views and ordered messages, and must be on time under any load. It has its
 own epoll loop instead of asyncio, with few objects, no garbage to collect and few imports. It runs with real-time
-scheduling and locked memory, and owns all links and the key. The manager talks to it over a Unix socket (root or the
-same user only), using the values of `model/engine/group`.
+scheduling and locked memory, and owns all links and the key. The manager (the daemon that runs resources) talks to it
+over a Unix socket (root or the same user only), using the messages of `model/engine/group`.
 
-One iteration of the loop (a turn) drains the links, reads from the manager, passes all of that to the state machine
-with one timestamp, fires the timers, and writes the results. Each step has a budget per turn, so that none can starve
-the heartbeat.
+One iteration of the loop drains the links, reads from the manager, passes all of that to the state machine with one
+timestamp, fires the timers, and writes the results. Each step has a budget per iteration, so that none can starve the
+heartbeat.
 
 A manager that does not drain its socket, or whose liveness timestamp is too old, counts as absent. On an error at
 startup the process exits with a one-sentence message (exit code 78 for the configuration, 71 for the machine). One
 working link is enough to start; the others are retried.
 
-An incarnation is the random ID of one run of a node's engine.
+An incarnation is the random ID of one run of a node's engine, and a key epoch is the generation number of a cluster
+key. The watchdog feeder is the process that keeps the watchdog from resetting the node; the engine publishes lease
+renewals for it.
 """
 
 from __future__ import annotations
@@ -64,18 +66,20 @@ if TYPE_CHECKING:
 
 _PACKETS_PER_TURN = 128  # per link
 _SERIAL_TICK_NS = 5 * MILLISECOND
+# an unexpected gap of this length between two iterations counts as a stall of this process
 _PAUSE_NS = SECOND
 _RENEWALS_NS = 150 * MILLISECOND  # time between updates for the watchdog feeder
-_ADVANCES_MAX = 100  # events that remain after this many rounds wait for the next turn
+_ADVANCES_MAX = 100  # events that remain after this many rounds wait for the next loop iteration
 _RUN_BITS = 63
 _PROBLEM_KINDS_MAX = 256
-_STACK_BYTES = 256 * 1024  # of the thread that writes the view counter; all memory of this process is locked
+# the stack size of the thread that writes the view counter; all memory of this process is locked
+_STACK_BYTES = 256 * 1024
 _LOGGED_BY_MANAGER = frozenset({"link-up", "link-down", "view", "proposing", "diagnosis", "paused"})
 
 
 class EngineProcess:
-    """One node's engine and its links. Each call of `turn` waits until the next timer at most, and then does what is
-    due.
+    """One node's engine and its links. Each call of `run_once` waits until the next timer at most, and then does what
+    is due.
     """
 
     def __init__(
@@ -134,7 +138,9 @@ class EngineProcess:
             self._poll.register(self._netlink.fileno(), select.EPOLLIN)
 
     def watch_signals(self, wakeups: socket.socket) -> None:
-        """Watch the signal wake-up socket, so that a signal interrupts the wait in `turn` (see signal.set_wakeup_fd)."""
+        """Watch the signal wake-up socket, so that a signal interrupts the wait in `run_once` (see
+        signal.set_wakeup_fd).
+        """
         self._signals = wakeups
         self._poll.register(wakeups.fileno(), select.EPOLLIN)
 
@@ -176,7 +182,7 @@ class EngineProcess:
                 self._links.carriers.changed(now)
 
     def stop(self, cause: str) -> None:
-        """Notify the peers that this engine is leaving. No turn may follow."""
+        """Notify the peers that this engine is leaving. `run_once` must not be called afterwards."""
         self._enqueue(interface.StopRequested(cause=cause))
         self._advance(clock.now())
         self._flush(clock.now())
@@ -364,7 +370,7 @@ class EngineProcess:
             self._enqueue(interface.LinkFault(link=first.link, cause=causes[0]))
 
     def _report_not_open(self, configured: configuration.LinkConfiguration, fault: str) -> None:
-        """Report a link that cannot be opened. The fencer must also learn that this node cannot send on it."""
+        """Report a link that cannot be opened. The fencing logic must also learn that this node cannot send on it."""
         cause = fault.removeprefix(f"link {configured.name}: ")
         self._report_problem("not-open", None, self._links.of(configured.number)[0], cause=cause)
         self._enqueue(interface.LinkFault(link=configured.name, cause=cause))
@@ -458,7 +464,7 @@ class EngineProcess:
                 self._rotation.reset(epochs)
             elif altered:
                 problem = (
-                    f"{self._key_file}: the key of epoch {altered[0]} is another than the one in use; copy the file of a node "
+                    f"{self._key_file}: the key of epoch {altered[0]} differs from the one in use; copy the file of a node "
                     "where it works, and change a key with `quorate keygen --rotate` only"
                 )
             else:
@@ -548,7 +554,7 @@ class EngineProcess:
         self._local.settle(now)
 
     def _enqueue(self, event: interface.Event) -> None:
-        """Queue an event. `_advance` passes all queued events to the state machine with one timestamp."""
+        """Queue an event. `_process_events` passes all queued events to the state machine with one timestamp."""
         self._events.append(event)
 
     def _advance(self, now: int) -> None:
@@ -692,7 +698,7 @@ def _needs(node_settings: settings.Settings, paths: places.Places) -> list[Need]
 
 
 def main(arguments: list[str] | None = None) -> int:
-    return engine_process.main(run, "start although no link can be opened, and retry", arguments)
+    return engine_process.main(run, "start even if no link can be opened, and retry", arguments)
 
 
 if __name__ == "__main__":

@@ -1,9 +1,10 @@
-"""Manages the sockets and serial lines of a node's heartbeat links: opens and watches them, reopens them after a
-failure, and reconfigures them at run time.
+"""Manages the sockets and serial lines of a node's heartbeat links for the engine (the membership and messaging
+process): opens and watches them, reopens them after a failure, and reconfigures them at run time.
 
-A link is identified by its number. When the settings change, an adapter keeps its socket if it can. Otherwise a new
-adapter is opened beside it, and both send and receive until the engine declares the previous settings retired. If the
-new one cannot be opened while the old one is open (same port), it is opened right after the old one closes.
+A link is identified by its number, and an adapter (`Link`) is the object that holds its socket or device. When the
+settings change, an adapter keeps its socket if it can. Otherwise a new adapter is opened beside it, and both send and
+receive until the engine declares the previous settings retired. If the new one cannot be opened while the old one is
+open (same port), it is opened right after the old one closes.
 
 This module decides only what is open. What is sent, and what a silent link means, is decided in core/messaging.
 """
@@ -40,7 +41,7 @@ class LinkSet:
         self._rebuild_indexes()
 
     def _rebuild_indexes(self) -> None:
-        """Rebuild the NIC watcher (`carriers`) and the list of links that need paced writing (`paced`)."""
+        """Rebuild the NIC monitor (`carriers`) and the list of links that need paced writing (`paced_links`)."""
         self.carriers = Carriers(link for link in self._current.values() if isinstance(link, UdpLink))
         self.paced = tuple(link for link in self.all() if link.kind == "serial")
 

@@ -1,15 +1,16 @@
-"""The engine's local socket. One listener serves the manager, programs that use application groups, and operators'
+"""The local socket of the engine (the membership and messaging process). One listener serves the manager (the daemon
+that runs resources), programs that use application groups (process groups, as in Corosync's CPG), and operators'
 requests.
 
 This module decides who may connect, what kind of client a connection is (its first message determines that), how much
 data may be queued for each, and when the manager counts as absent. The meaning of the messages is up to the engine
 (`model/engine/group`), the group layer (`core/groups`) and the engine process (`model/engine/control`). Both engines
-use this module inside their single loop.
+(quorate's own and the one on Corosync) use this module inside their single loop.
 
 Root and the engine's own user may do everything. Members of the group haclient may join application groups. The manager
 has priority, and programs cannot disturb it. A newer manager replaces the connected one. A manager that does not drain
-its socket, or whose liveness timestamp (`stamp`) is too old, counts as absent. A program that reads too slowly is
-disconnected, with a final GroupEnded message that says why.
+its socket, or whose liveness timestamp is too old, counts as absent. A program that reads too slowly is disconnected,
+with a final GroupEnded message that says why.
 
 Bounds: 64 connections of programs (beyond that, the user with the most loses the oldest; up to 16 such connections get
 an explanation) and 128 of root. 48 MiB may be queued for the manager, and 4 MiB for a program. A final message must be
@@ -42,7 +43,8 @@ from quorate.model.engine import applications, group
 from quorate.model.engine import control as engine_control
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
 
-CONNECTIONS_MAX = ENGINE.limits[CONNECTIONS].others  # root has twice as many of its own
+# for users other than root; root has a separate limit, twice as high
+CONNECTIONS_MAX = ENGINE.limits[CONNECTIONS].others
 # excess connections that get an explanation; further ones are closed at once, which bounds their number
 _EXCESS_CONNECTIONS_MAX = 16
 PROGRAM_PENDING_MAX = 4 * 1024 * 1024
@@ -111,7 +113,8 @@ def _authorize(connection: _Connection, request: _Request) -> _Request:
 class LocalSocket:
     """The engine's socket for the manager, programs and operators.
 
-    `poll` belongs to the engine's loop. The loop calls `serve` for every ready descriptor for which `serves` is true.
+    `poll` belongs to the engine's loop. The loop calls `on_ready` for every ready descriptor for which
+    `owns_descriptor` is true. The manager counts as absent when its liveness timestamp is older than `stall_ns`.
     """
 
     def __init__(
@@ -167,9 +170,10 @@ class LocalSocket:
         if connection is None:
             return
         if connection.part == "closing":
-            # discard any input, because unread data would reset
+            # discard any input, because unread data would reset the connection before the client has read the final
+            # message
             if frames.read_available(connection.socket) == b"":
-                self._drop(connection)  # the connection before the client has read the final message
+                self._drop(connection)
         elif not connection.held:
             self._receive(connection, now)
         # a paused connection is not read, so its hang-up would be reported again and again
@@ -216,7 +220,7 @@ class LocalSocket:
         for descriptor in self._deadlines.late(now):
             if descriptor in self._connections:  # otherwise it was closed together with another one
                 self._on_protocol_error(
-                    self._connections[descriptor], "what it has begun to send did not come to its end", now
+                    self._connections[descriptor], "it did not complete a message in time", now
                 )
         if self._manager is None:
             return
@@ -293,7 +297,7 @@ class LocalSocket:
             if connection.part != "manager" and connection.reader.held > _PROGRAM_FRAME_MAX:
                 raise ValueError(f"more than {_PROGRAM_FRAME_MAX} bytes")
         except (frames.FrameTooLong, ValueError) as error:  # decoding errors are ValueErrors
-            self._on_protocol_error(connection, f"it sent what is no request: {error}", now)
+            self._on_protocol_error(connection, f"it sent an invalid request: {error}", now)
         self._update_deadline(connection, now)
 
     def _update_deadline(self, connection: _Connection, now: int) -> None:
@@ -426,7 +430,7 @@ class LocalSocket:
         data = applications.encode(event)
         if connection.writer.pending + len(data) > PROGRAM_PENDING_MAX:
             cause = (
-                f"it reads too slowly: {connection.writer.pending} bytes wait for it, and {PROGRAM_PENDING_MAX} are "
+                f"it reads too slowly: {connection.writer.pending} bytes are queued for it, and {PROGRAM_PENDING_MAX} are "
                 "allowed; receive without pause, or send less"
             )
             self._perform(self._layer.handle(interface.ClientGone(connection.number), now), now)

@@ -1,15 +1,16 @@
-"""Fragmentation: a packet that does not fit into one network frame is sent in fragments ("parts"), each in its own
-datagram.
+"""Packet fragmentation for the engine (the membership and messaging process): a packet that does not fit into one
+network frame is sent in fragments, each in its own datagram.
 
-Otherwise IP would fragment it, and some networks lose IP fragments. On a path with a small MTU the parts are smaller. A
-part consists of the byte "P", its index, the number of parts, the packet's name (the last eight bytes of its header),
-and then a slice of the encrypted packet.
+Otherwise IP would fragment it, and some networks lose IP fragments. On a path with a small MTU the fragments are
+smaller. A fragment consists of the byte "P", its index, the number of fragments, the packet's ID (the last eight bytes
+of its header), and then a slice of the encrypted packet.
 
-A part is not authenticated on its own, and cannot be, because released versions would not understand that. Senders
-without the key are kept out by other means. The engine keeps a part only if its name matches the sender's current
-incarnation (the random ID of its engine's run), which cannot be guessed without seeing the traffic, and if no packet
-with that name has arrived yet. The kept parts are bounded in number, size and age, across all senders. A packet with a
-single forged byte is rejected as a whole, and the engine then resends its data in packets that need no fragmentation.
+A fragment is not authenticated on its own, and cannot be, because released versions would not understand that. Senders
+without the key are kept out by other means. The engine keeps a fragment only if its packet ID matches the sender's
+current incarnation (the random ID of its engine's run), which cannot be guessed without seeing the traffic, and if no
+packet with that ID has arrived yet. The kept fragments are bounded in number, size and age, across all senders. A
+packet with a single forged byte is rejected as a whole, and the engine then resends its data in packets that need no
+fragmentation.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ MAGIC = b"P"
 _NAME_BYTES = 8
 _RUN_BYTES = 2
 _HEAD = struct.Struct(f">cBB{_NAME_BYTES}s")
-# enough for the largest packet in the smallest parts; releases that do not measure the MTU accept 16
+# enough for the largest packet in the smallest fragments; releases that do not measure the MTU accept 16
 _PARTS_MAX = 40
 INCOMPLETE_MAX = 64  # incomplete packets per sender; more than in a burst, because datagrams may be reordered
 BYTES_MAX = 4 * 1024 * 1024  # across all senders
@@ -33,7 +34,7 @@ LIFE_NS = 2 * SECOND
 
 
 def cut(packet: bytes, datagram_bytes: int) -> list[bytes]:
-    """Split a packet into parts of at most `datagram_bytes` each. A packet that fits is returned whole."""
+    """Split a packet into fragments of at most `datagram_bytes` each. A packet that fits is returned whole."""
     if len(packet) <= datagram_bytes:
         return [packet]
     name = packet[wire.HEADER_BYTES - _NAME_BYTES : wire.HEADER_BYTES]
@@ -46,19 +47,19 @@ def cut(packet: bytes, datagram_bytes: int) -> list[bytes]:
 
 
 def matches_incarnation(incarnation: int, run: int) -> bool:
-    """Return whether `run`, the first bytes of a part's name, matches the last bytes of the incarnation."""
+    """Return whether `suffix`, the first bytes of a packet ID, matches the last bytes of the incarnation."""
     return incarnation & (1 << 8 * _RUN_BYTES) - 1 == run
 
 
 class _Packet:
-    """A packet whose parts have not all arrived."""
+    """A packet whose fragments have not all arrived."""
 
     __slots__ = ("began_at", "count", "shares", "size")
 
     def __init__(self, count: int, now: int) -> None:
         self.count = count
         self.began_at = now
-        self.shares: dict[int, bytes] = {}
+        self.shares: dict[int, bytes] = {}  # the payloads of the fragments that have arrived, by index
         self.size = 0
 
 
@@ -71,15 +72,16 @@ class Assembler:
     """
 
     def __init__(self) -> None:
-        self._senders: dict[Hashable, dict[bytes, _Packet]] = {}  # each sender's packets by name, oldest first
+        # each sender's packets by ID, oldest first
+        self._senders: dict[Hashable, dict[bytes, _Packet]] = {}
         self._expire_at = 0
-        self.held = 0  # bytes
+        self.held = 0
 
     def take(self, sender: Hashable, part: bytes, now: int, is_expected: Callable[[int, int], bool]) -> bytes | None:
-        """Add a part. Return the whole packet if this was the last missing part, and None otherwise.
+        """Add a fragment. Return the whole packet if this was the last missing fragment, and None otherwise.
 
-        For the first part of each packet, `is_expected` is called with the last bytes of the sender's incarnation and
-        the sequence number.
+        For the first fragment of each packet, `is_expected` is called with the last bytes of the sender's incarnation
+        and the sequence number.
         """
         if len(part) <= _HEAD.size:
             return None
@@ -95,7 +97,7 @@ class Assembler:
             packet = self._senders.setdefault(sender, {})[name] = _Packet(count, now)
         if (
             count != packet.count or index >= count or index in packet.shares
-        ):  # the first copy of a part wins, so it cannot be replaced by a forgery
+        ):  # the first copy of a fragment wins, so it cannot be replaced by a forgery
             return None
         packet.shares[index] = part[_HEAD.size :]
         packet.size += len(part)
@@ -109,7 +111,7 @@ class Assembler:
         return None
 
     def expire(self, now: int) -> None:
-        """Drop packets that have been incomplete for too long, because one of their parts was lost."""
+        """Drop packets that have been incomplete for too long, because one of their fragments was lost."""
         if now < self._expire_at:
             return
         self._expire_at = now + LIFE_NS // 2

@@ -1,5 +1,8 @@
-"""What both engine processes share around their main loop: the command line, signals, real-time scheduling and
+"""The code that both engine processes share around their main loop: the command line, signals, real-time scheduling and
 shutdown.
+
+The engine provides membership and ordered messaging, either with quorate's own protocol (`heartbeat`) or on top of
+Corosync (`corosync`).
 """
 
 from __future__ import annotations
@@ -21,10 +24,12 @@ EXIT_CONFIGURATION = 78
 
 
 class EngineLoop(Protocol):
-    """An engine whose `turn` runs one iteration of its main loop."""
+    """An engine whose `run_once` runs one iteration of its main loop."""
 
     def watch_signals(self, wakeups: socket.socket) -> None:
-        """Watch the signal wake-up socket, so that a signal interrupts the wait in `turn` (see signal.set_wakeup_fd)."""
+        """Watch the signal wake-up socket, so that a signal interrupts the wait in `run_once` (see
+        signal.set_wakeup_fd).
+        """
 
     def turn(self) -> None: ...
 
@@ -47,8 +52,8 @@ def turn_until_stopped(
 ) -> str:
     """Run the engine's loop until SIGTERM or SIGINT arrives, and return the signal's name.
 
-    `begin` is called once everything is set up. On SIGHUP, the log is reopened and `hang_up` is called between two
-    iterations. `rehearse` exercises everything that the process needs from large libraries (see `host/realtime`).
+    `on_ready` is called once everything is set up. On SIGHUP, the log is reopened and `on_sighup` is called between two
+    iterations. `warm_up` exercises everything that the process needs from large libraries (see `host/realtime`).
     """
     realtime.name_process("quorate-engine")
     stops: list[str] = []
@@ -80,7 +85,7 @@ def main(run: Callable[[settings.Settings, bool], int], tolerant_help: str, argu
     parser = argparse.ArgumentParser(prog="quorate-engine", description="The group layer's process of one node.")
     parser.add_argument("--config", help="quorate.toml of the node")
     parser.add_argument("--tolerant", action="store_true", help=tolerant_help)
-    parser.add_argument(WAIT, action="store_true", help="be ready, and open nothing before SIGUSR1")
+    parser.add_argument(WAIT, action="store_true", help="start up, but open nothing until SIGUSR1 arrives")
     options = parser.parse_args(arguments)
     if options.wait:
         wait_for_go()

@@ -1,22 +1,19 @@
-"""Online rotation of the cluster key: decides which key epoch to send with, which epochs to accept, and which peers to
-wait for.
+"""Online rotation of the cluster key: decides which key epoch the engine (the membership and messaging process) sends
+with, which epochs it accepts, and which peers to wait for.
 
-An epoch is a key's generation number. The key file holds one key or, during a rotation, the older and the newer one.
-This module decides only from the packets received. It knows no secret, and the engine process does all reading,
-encrypting and sending.
+An epoch is a key's generation number, and an incarnation is one run of a node's engine. The key file holds one key or,
+during a rotation, the older and the newer one. This module decides only from the packets received. It knows no secret,
+and the engine process does all reading, encrypting and sending.
 
 * An engine with both keys accepts both and sends with the older. Once a second it sends a probe (a `Challenge`) with
-  the newer. A peer that can decrypt the probe answers with the same epoch, which proves that it holds that key.
-
+the newer. A peer that can decrypt the probe answers with the same epoch, which proves that it holds that key.
 * The engine switches to the newer key when all configured peers are known to hold it, or when a live peer already sends
-  with it.
-
+with it.
 * A key file without the older key finishes the rotation. The engine sends with the newer key at once, unless a live
-  peer lacks it, in which case the file is refused. It accepts the older key until no peer sends with it any more, and
-  then drops it.
-
-* A peer only moves forward. Once it sends with the newer key, packets with the older key from the same incarnation (run
-  of its engine) are invalid.
+peer lacks it, in which case the file is refused. It accepts the older key until no peer sends with it any more, and
+then drops it.
+* A peer only moves forward. Once it sends with the newer key, packets with the older key from the same incarnation are
+invalid.
 
 If the file cannot be used, the running keys stay in use. Sequence numbers continue across epochs, so one replay window
 per peer, incarnation and link covers all epochs.
@@ -53,8 +50,8 @@ class RotationNote(msgspec.Struct, frozen=True, kw_only=True):
 class Rotation:
     """Decides which keys the engine accepts and sends with during a key rotation.
 
-    `peers` maps node IDs to names. `epochs` are those of the key file, newest first. In the methods, `up` is the set of
-    peers from which packets currently arrive.
+    `peers` maps node IDs to names. `epochs` are those of the key file, newest first. In the methods, `live_peers` is
+    the set of peers from which packets currently arrive.
     """
 
     def __init__(self, peers: Mapping[int, str], epochs: tuple[int, ...]) -> None:
@@ -163,7 +160,7 @@ class Rotation:
                 return ""
             return (
                 f"it has no key in common with those in use (epoch {_format_epochs(self.accepts)}): make the next key with "
-                "`quorate keygen --rotate` from the present file"
+                "`quorate keygen --rotate` from the current file"
             )
         if self.sends not in epochs and authkey.is_newer(self.sends, epochs[0]):
             return f"it lacks epoch {self.sends}, with which this node sends already: copy the newer file here"
@@ -171,7 +168,7 @@ class Rotation:
             lacking = self._peers_lacking(epochs[-1], up)
             if lacking:
                 return (
-                    f"it ends the change to epoch {epochs[-1]}, and {' '.join(lacking)} has not got that key yet: put the "
+                    f"it finishes the rotation to epoch {epochs[-1]}, and {' '.join(lacking)} has not got that key yet: put the "
                     "file with both keys there, `quorate key reload` there, then again here"
                 )
             self.sends = epochs[-1]

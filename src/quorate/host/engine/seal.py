@@ -1,9 +1,10 @@
-"""Authenticates and encrypts ("seals") every packet with AES-256-GCM, using a separate key for each run of an engine.
+"""Authenticates and encrypts ("seals") every packet of the engine (the membership and messaging process) with
+AES-256-GCM, using a separate key for each run of an engine.
 
 The key is derived with HKDF from the cluster's secret, the cluster's name, the sender, its incarnation (128 random bits
 that identify the run) and the key epoch (the secret's generation number). The nonce consists of the link number and the
 sequence number. The cleartext header is the associated data. `core/messaging/replay` decides whether an authentic
-packet is also fresh.
+packet is also fresh, and admits an incarnation once it has proved to be live.
 
 During a key rotation, several epochs are accepted and one is used for sending (`host/engine/rotation` decides which).
 Sequence numbers continue across epochs.
@@ -57,12 +58,12 @@ class Seal:
         self._secrets = {key.epoch: key.secret for key in ordered}
         self._send_ciphers: dict[int, AESGCM] = {}
         self._epoch = ordered[0].epoch
-        self._sequences: dict[int, int] = {}
+        self._sequences: dict[int, int] = {}  # the last sequence number sent, by link number
         self._admitted: dict[_CipherKey, AESGCM] = {}
         self._incarnations: dict[int, int] = {}  # the admitted incarnation of each peer
         # ciphers of incarnations that are not admitted yet, least recently used first
         self._unverified: OrderedDict[_CipherKey, AESGCM] = OrderedDict()
-        self._second = -1
+        self._second = -1  # the second in which `_derived_count` keys were derived
         self._derived_count = 0
 
     @property
@@ -88,7 +89,7 @@ class Seal:
     def seal(self, link: int, body: bytes, version: int = wire.VERSION_OLDEST, epoch: int = 0) -> bytes:
         """Encrypt `body` and return the datagram for one link. The same bytes may be sent to several peers.
 
-        `version` is the wire version in which the body is encoded. `epoch` 0 selects the epoch set by `send_with`.
+        `version` is the wire version in which the body is encoded. `epoch` 0 selects the epoch set by `set_send_epoch`.
         """
         epoch = epoch or self._epoch
         cipher = self._send_ciphers.get(epoch)
@@ -108,7 +109,7 @@ class Seal:
         return header + cipher.encrypt(_nonce(link, sequence), body, header)
 
     def open(self, header: wire.Header, datagram: bytes, now: int) -> bytes:
-        """Authenticate and decrypt a datagram, and return its body. Raises SealBroken."""
+        """Authenticate and decrypt a datagram, and return its body. Raises DecryptionError."""
         key = (header.source, header.incarnation, header.key_epoch)
         cipher = self._admitted.get(key)
         is_admitted = cipher is not None

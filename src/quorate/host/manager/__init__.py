@@ -1,1 +1,3 @@
-"""The manager process and its interfaces to this machine: its socket, its storage and its network probes."""
+"""The manager process, which is the node's main cluster daemon and runs its resources, and its interfaces to this
+machine: its socket, its storage and its network probes.
+"""

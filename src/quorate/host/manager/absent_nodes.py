@@ -1,8 +1,9 @@
-"""Collects signs of life from nodes that are not in the cluster, such as an echo reply or a refused heartbeat.
+"""Collects signs of life from nodes that are not in the cluster, such as an echo reply or a refused heartbeat. It runs
+in the manager daemon.
 
-While a node is offline, its addresses are pinged about every two seconds, and the engine's reports about its packets
-and links are recorded. The signs are published to all members as a node attribute (`core/manager/signs_of_life`). Nothing is
-decided here.
+While a node is offline, its addresses are pinged about every two seconds, and the reports of the engine (the membership
+and messaging process) about its packets and links are recorded. The signs are published to all members as a node
+attribute (`core/manager/signs_of_life`). Nothing is decided here.
 """
 
 from __future__ import annotations

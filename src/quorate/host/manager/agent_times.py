@@ -1,7 +1,7 @@
-"""Measures how long this node's agents take, and keeps the statistics on disk (`model/state/durations`).
+"""Measures how long this node's resource agents take, and keeps the statistics on disk (`model/state/durations`).
 
-`AgentTimes` sits between the manager and the agent runner. It writes its file periodically in a thread, and on exit. A
-machine crash loses at most an hour of measurements.
+`AgentTimes` sits between the manager daemon and the agent runner. It writes its file periodically in a thread, and on
+exit. A machine crash loses at most an hour of measurements.
 """
 
 from __future__ import annotations

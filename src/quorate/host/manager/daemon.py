@@ -1,13 +1,14 @@
-"""The manager process, `quorated`: an asyncio loop that drives the state machine `Manager` (`core/manager`) and
-executes its effects.
+"""The manager process, `quorated`, which does the work of Pacemaker's daemons: an asyncio loop that passes events to
+the I/O-free state machine `Manager` (the core, `core/manager`) and executes the effects (I/O requests) that it returns.
 
 It uses asyncio because it waits for agents (processes, D-Bus) and many clients at once, and nothing here has to be as
 punctual as a heartbeat. Slow work happens elsewhere: fsync in the storage thread, scheduling in the worker process, and
-heartbeats in the engine process.
+heartbeats and membership in the engine process. The watchdog feeder is a further process, which keeps the watchdog from
+resetting the node.
 
-The loop updates a liveness timestamp (`stamp`) in shared memory every 250 ms. If it stalls for too long, the engine
-reports the manager as absent and the supervisor kills it. No iteration of the loop takes longer than 250 ms unless a
-single event does, and `BusyHeartbeat` updates the timestamp during such an event.
+The loop updates a liveness timestamp in shared memory every 250 ms. If it stalls for too long, the engine reports the
+manager as absent and the supervisor (the node's parent process) kills it. No iteration of the loop takes longer than
+250 ms unless a single event does, and `BusyHeartbeat` updates the timestamp during such an event.
 
 Events are queued and handled one at a time. The effects of an event are executed in order, before the next event.
 
@@ -160,6 +161,7 @@ class Daemon:
         )
         self._remotes: Calls | None = None  # created when the first remote node is used
         self._ipc = IpcServer(paths.manager_socket, self._on_request, log)
+        # holds back the engine's events while the nodes rejoin after a switch of the engine
         self._meeting = Meeting()
         self._engine = EngineClient(paths.engine_socket, self._from_engine)
         self._following = SettingsFollower(local_settings.source, paths, self._apply_settings, self.post, self._report)
@@ -228,7 +230,7 @@ class Daemon:
         """Wait until all queued messages of a remote node are handled, so that it may send more."""
         await asyncio.sleep(0)
         while not self._inbox.is_drained(remote_requester(remote)) and not self.finished.done():
-            await asyncio.sleep(0)  # `_pump` runs in the meantime
+            await asyncio.sleep(0)  # `_process_inbox` runs in the meantime
 
     async def close(self) -> None:
         """Close all components, and finish the pending writes."""
@@ -466,7 +468,7 @@ class Daemon:
             case effects.StopNode():
                 self._stop_node(effect)
             case _:
-                raise TypeError(f"an effect that no driver knows: {type(effect).__name__}")
+                raise TypeError(f"unknown effect: {type(effect).__name__}")
 
     def _calls(self) -> Calls:
         """Return the connections to remote nodes, created on first use.

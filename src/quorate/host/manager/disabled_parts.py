@@ -1,5 +1,8 @@
-"""Reports optional parts of the manager that were disabled after an internal error: in the log, with an alert, and in a
-node attribute that the status shows.
+"""Reports optional parts of the manager daemon (such as alerts or the event recording) that were disabled after an
+internal error: in the log, with an alert, and in a node attribute that the status shows.
+
+Each optional part runs behind a guard, which catches its exceptions and disables the part, so that the manager keeps
+running. Parts can also be disabled by the core, the manager's I/O-free state machine.
 """
 
 from __future__ import annotations
@@ -40,7 +43,7 @@ class DisabledPartsReport:
             self._attribute.publish(optional_parts.encode(self._guards.list_disabled()))
 
     def on_report(self, code: str, fields: Mapping[str, str]) -> None:
-        """Disable this process's share of a part that the core has disabled."""
+        """Disable this process's side of a part that the core has disabled."""
         for part in optional_parts.decode(fields.get("part")) if code == optional_parts.REPORT else ():
             self._guards[part].is_disabled = True
 

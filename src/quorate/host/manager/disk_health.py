@@ -43,7 +43,7 @@ Report = Callable[[str, str, dict[str, str]], None]
 class DiskProblem(msgspec.Struct, frozen=True, kw_only=True):
     """A problem with one disk."""
 
-    place: str  # the mount point
+    place: str
     what: str  # "read-only", "frozen" or "suspended"; also the suffix of the log code
     is_needed: bool  # the system or a local service uses the disk
 

@@ -1,9 +1,9 @@
-"""The manager's client for the engine's socket. It connects, reconnects, and reports when the engine is gone.
+"""The manager daemon's client for the engine's socket. It connects, reconnects, and reports when the engine is gone.
 
 The engine is the process that provides membership and ordered messages. The manager sends `Join` once. The client keeps
 that request until the manager sends `Leave`, and resends it after every reconnect or when the engine itself reports
-`EngineGone`. While there is no engine, each `Submit` is answered with `SubmissionLost`, because the engine contract
-requires exactly one outcome for every submission.
+`EngineGone`. While there is no engine, each `Submit` (a message for the group) is answered with `SubmissionLost`,
+because the engine contract requires exactly one outcome for every submission.
 """
 
 from __future__ import annotations
@@ -103,7 +103,7 @@ class EngineClient:
             for frame in self._reader.feed(data):
                 self._on_event(group.decode_event(frame))
         except (frames.FrameTooLong, msgspec.DecodeError) as error:
-            self._on_connection_lost(f"it sent what no engine sends: {error}")
+            self._on_connection_lost(f"it sent an invalid message: {error}")
 
     def _on_event(self, event: group.EngineEvent) -> None:
         self._post(event)

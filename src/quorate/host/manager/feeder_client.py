@@ -1,7 +1,9 @@
-"""The manager's side of the memory that it shares with the watchdog feeder.
+"""The manager daemon's side of the memory that it shares with the watchdog feeder, the process that keeps the watchdog
+from resetting this node.
 
-The manager writes the terms under which the watchdog may be fed, passes the feeder's reports to the core, and checks
-before each resource start that it is allowed.
+The manager writes the terms (the conditions under which the watchdog may be fed) and passes the feeder's reports to the
+core, its I/O-free state machine. Before each resource start, it checks against the terms and the node's lease renewals
+that the start is allowed.
 """
 
 from __future__ import annotations

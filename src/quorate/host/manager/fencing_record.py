@@ -14,6 +14,7 @@ from quorate.core.replication.apply import LAPSE
 from quorate.core.replication.refuted import RAN_ON
 from quorate.model.state.fencings import MANUAL, NAME, FencingAttempts, parse, render, with_outcome
 
+# the "device" names for a manual confirmation, the watchdog and an expired self-fencing wait
 _NO_DEVICES = frozenset({MANUAL, WATCHDOG, LAPSE})
 
 

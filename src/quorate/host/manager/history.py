@@ -1,8 +1,12 @@
-"""The history of the configuration: everything that was stored as state, kept for months instead of ten generations.
+"""The long-term history of the configuration: everything that the manager stored as its state, kept for months, whereas
+the state directory keeps only ten generations.
 
-The storage thread writes it after the state itself is durable. Nothing here is flushed, because after a power failure
-the next start stores the whole configuration again. The history is bounded by the total size and by the age of each
-file. The newest file is always kept.
+A record is either a whole configuration or one change. A lineage identifies one history of the configuration, a
+position is a point in it, and a fork is a configuration that the cluster did not choose after a split.
+
+The storage thread writes the history after the state itself is durable. Nothing here is flushed, because after a power
+failure the next start stores the whole configuration again. The history is bounded by the total size and by the age of
+each file. The newest file is always kept.
 """
 
 from __future__ import annotations

@@ -1,11 +1,13 @@
-"""Detecting that a peer's kernel refuses heartbeats, which means that its machine is alive but runs no engine.
+"""Detects that a peer's kernel refuses heartbeats, which means that its machine is alive but runs no engine (the
+membership and messaging process). The manager daemon uses this.
 
 A kernel answers a packet to a closed port with an ICMP error (port unreachable). A machine without power sends nothing,
 and neither does one whose engine hangs. Heartbeats to a lost peer continue, so such an error arrives at least once a
-second. It is read from a raw socket, because it is addressed to the sockets of the engine or of Corosync. If no error
-can be seen (no root, a firewall drops it, a multicast or serial link), nothing is reported, and the peer is considered
-dead a little sooner. An error counts only if it comes from the peer's own address, and concerns a packet from this
-node's address on that link to the link's port.
+second. It is read from a raw socket, because it is addressed to the sockets of the engine or of Corosync.
+
+If no error can be seen (no root, a firewall drops it, a multicast or serial link), nothing is reported, and the peer is
+considered dead a little sooner. An error counts only if it comes from the peer's own address, and concerns a packet
+from this node's address on that link to the link's port.
 """
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-"""The manager's event queue. Cluster events come before client requests, and clients are served round-robin.
+"""The event queue of the manager daemon. Cluster events come before client requests (`Asked`), and clients are served
+round-robin.
 
 No client can therefore delay a fencing or another client's request, however many requests it sends and however long
 they take. While there are cluster events, requests get a third of the time. The requests of one client stay in order,

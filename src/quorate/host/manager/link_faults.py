@@ -1,8 +1,9 @@
-"""The network problems that the manager has noticed recently, for `quorate doctor`: the newest for each kind, peer and
-link.
+"""The network problems that the manager daemon has noticed recently, for `quorate doctor` and the cluster status: the
+newest for each kind, peer and link.
 
-The engine repeats a diagnosis (`wire-...`) every ten seconds while its cause lasts, so an old one has ended. The cause
-of a silent link (`cause-...`) is reported once, and holds until the link is up or another cause is found.
+The problems are collected from log reports, by their codes. The engine (the membership and messaging process) repeats a
+diagnosis (`wire-...`) every ten seconds while its cause lasts, so one that is not repeated has ended. The cause of a
+silent link (`cause-...`) is reported once, and holds until the link is up or another cause is found.
 """
 
 from __future__ import annotations

@@ -1,9 +1,11 @@
-"""Diagnoses why a heartbeat path is silent: probes the network when a link goes down, and logs the cause.
+"""Diagnoses why a heartbeat path (one link to one peer) is silent: probes the network when a link goes down, and logs
+the cause.
 
-It runs beside the manager and decides nothing. The first probe runs one token timeout after the link went down (a peer
-that stops or restarts needs no diagnosis). It is repeated once a minute while the link is down, and only a new cause is
-logged. If this node receives from a peer that does not receive from it, the engine reports that repeatedly. Each probe
-then follows such a report, because nothing else shows that the fault has ended.
+It runs in the manager daemon and decides nothing. The first probe runs one token timeout after the link went down (a
+peer that stops or restarts needs no diagnosis). It is repeated once a minute while the link is down, and only a new
+cause is logged. If this node receives from a peer that does not receive from it, the engine (the membership and
+messaging process) reports that repeatedly. Each probe then follows such a report, because nothing else shows that the
+fault has ended.
 
 This node's own addresses are checked for duplicates after startup and every five minutes, because a duplicate address
 can do harm for a long time before it is noticed.
@@ -61,7 +63,7 @@ class LinkWatch:
         self._paths: dict[tuple[str, str], _Path] = {}
         self._slots = asyncio.Semaphore(CONCURRENT_MAX)
         self._own_address_task: asyncio.Task[None] | None = None
-        self._duplicates: set[str] = set()
+        self._duplicates: set[str] = set()  # this node's addresses that another machine also uses
 
     def begin(self) -> None:
         self._own_address_task = asyncio.get_running_loop().create_task(self._watch_own_addresses())
@@ -192,6 +194,7 @@ async def _echoes(addresses: list[str]) -> set[str] | None:
 
 
 async def _macs(address: str, nic: str, *, with_own: bool = False) -> frozenset[str] | None:
+    """Return the MAC addresses that answer for an IP address on this NIC, or None if no probe could be sent."""
     if not nic:
         return None
     try:

@@ -1,11 +1,12 @@
-"""Transient node attributes in which a manager publishes facts about its own node that the other nodes rely on.
+"""Transient node attributes in which the manager daemon publishes facts about its own node that the other nodes rely
+on.
 
 They cover a watchdog that is not armed, disk fencing without a watchdog script, lost configuration changes, processes
 that a stop left running, and the memory and CPU usage of the node's services.
 
 An attribute is set when its value changes, once after each start, and after each membership change. A new manager does
 not know what its predecessor published, and the other nodes forget the attributes of a node that was separated from
-them. The core keeps each update until it can be written to the replicated log.
+them. The core (the manager's I/O-free state machine) keeps each update until it can be written to the replicated log.
 """
 
 from __future__ import annotations
@@ -112,7 +113,7 @@ class WatchdogCheck:
 
 
 GUARD_EVERY_NS = 10 * SECOND
-PID_FILE = "/run/watchdog.pid"  # of the watchdog daemon
+PID_FILE = "/run/watchdog.pid"
 
 
 class DiskGuardCheck:
@@ -145,6 +146,7 @@ class DiskGuardCheck:
         self._attribute.publish(" ".join(unguarded) or None)
 
     def _is_guarded(self, script: str) -> bool:
+        """Return whether the watchdog daemon is running and has this script installed."""
         try:
             pid = int((self._root / PID_FILE.lstrip("/")).read_text(errors="replace"))
             scripts = list((self._root / WATCHDOG_SCRIPTS.lstrip("/")).iterdir())

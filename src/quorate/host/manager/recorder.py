@@ -1,8 +1,9 @@
-"""Records the events that the manager receives, for `quorate replay`, in a ring of files in the state directory.
+"""Records the events that the manager's state machine receives, for `quorate replay`, in a ring of files in the state
+directory.
 
-The event loop only puts events into a queue. A thread encodes and writes them once a second. Every file begins with a
-checkpoint of the manager. When the thread reports that the current file is full, the loop takes the next checkpoint
-between two events.
+The event loop only puts events into a queue. A thread encodes and writes them once a second. Every file begins with an
+`Opening`, a header with a checkpoint of the manager's state. When the thread reports that the current file is full, the
+loop takes the next checkpoint between two events.
 
 Nothing depends on the recording, so any failure stops it with one warning. It resumes when the disk has room for a full
 ring again. Events that produce a log message above level info are flushed to disk at once. In quiet periods, a power
@@ -76,7 +77,7 @@ class Recorder:
         if self._is_full:
             self._begin_file(now)
         if len(self._waiting) > WAITING_MAX:
-            self._stop(f"the disk is too slow: {WAITING_MAX} events wait for it")
+            self._stop(f"the disk is too slow: {WAITING_MAX} events are queued")
 
     @guarded(None)
     def record_failure(self, now: int, event: ev.Outer) -> None:
@@ -97,7 +98,7 @@ class Recorder:
         # an internal error; pickling can fail in many ways, and the manager must continue
         except Exception as error:
             self.guard.disable(error)
-            self._stop(f"the manager's state cannot be kept: {type(error).__name__}: {error}")
+            self._stop(f"the manager's state cannot be saved: {type(error).__name__}: {error}")
             return
         self._waiting.append(
             Opening(
@@ -203,6 +204,7 @@ class _Ring:
         return is_old or events >= FILE_BYTES
 
     def _put(self, data: bytes) -> None:
+        """Write to the current file, and first delete the oldest files if the total size would exceed the limit."""
         while self._older and sum(self._older.values()) + self._written + len(data) > BYTES_MAX:
             oldest = next(iter(self._older))
             oldest.unlink(missing_ok=True)

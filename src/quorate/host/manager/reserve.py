@@ -1,5 +1,5 @@
-"""Reserves disk space for the time when the disk is full: a file holds blocks and releases them step by step, and empty
-files hold inodes.
+"""Reserves disk space for the manager's state, for the time when the disk is full: a file holds blocks and releases
+them step by step, and empty files hold inodes.
 
 Whatever fills a disk (logs, dumps) tends to fill it on all nodes at about the same time. A node that cannot store a
 change or a promise (its durable vote in the replication protocol) must leave the cluster. The reserve is enough for the

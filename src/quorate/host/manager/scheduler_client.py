@@ -1,7 +1,7 @@
-"""The manager's client for the scheduler worker process.
+"""The manager daemon's client for the scheduler worker, the process that computes transitions from the CIB.
 
 It submits one run at a time, answers each run exactly once, and kills a run that takes too long. If the worker dies,
-the supervisor restarts it. Runs wait for that, within their time limit.
+the supervisor (the node's parent process) restarts it. Runs wait for that, within their time limit.
 """
 
 from __future__ import annotations
@@ -40,8 +40,8 @@ Report = Callable[[str, str, dict[str, str]], None]
 class SchedulerClient:
     """The manager's connection to the scheduler process.
 
-    `post` receives the `Scheduled` events. `report(severity, code, fields)` writes to the log. `keep` saves an input on
-    which the worker died or timed out, and returns its file name.
+    `post` receives the `Scheduled` events. `report(severity, code, fields)` writes to the log. `save_input` saves an
+    input on which the worker died or timed out, and returns its file name.
     """
 
     def __init__(
@@ -124,7 +124,7 @@ class SchedulerClient:
                 for frame in self._reader.feed(data):
                     self._on_frame(frame)
             except (frames.FrameTooLong, msgspec.DecodeError) as error:
-                self._on_worker_lost(f"it sent what no worker sends: {error}")
+                self._on_worker_lost(f"it sent an invalid message: {error}")
 
     def _on_frame(self, data: bytes) -> None:
         if self._worker_pid:
@@ -186,7 +186,7 @@ class SchedulerClient:
             self._report("error", "scheduler-died", {"cause": error})
             self._finish(events.Scheduled(key=self._running.key, graph=None, error=error))
         else:
-            error = f"the run took more than {self._limit:g} s and was ended"
+            error = f"the run took more than {self._limit:g} s and was killed"
             pid = self._worker_pid
             self._drop()
             try:

@@ -1,8 +1,8 @@
-"""What the manager's process does once the cluster has agreed on other settings: they are kept, and what it made of the former is made
-anew. The engine is told by the core, the node's other processes find them by themselves (`supervisor/children`).
+"""Applies new settings in the manager daemon once the cluster has agreed on them (`Agreed`).
 
-The settings are stored, and the components that were built from the previous ones are recreated. The core notifies the
-engine, and the node's other processes discover the change themselves (`host/supervisor/children`).
+The settings are stored, and the components that were built from the previous ones are recreated. The core (the
+manager's state machine) notifies the engine (the membership and messaging process), and the node's other processes
+discover the change themselves (`host/supervisor/children`).
 
 quorate.toml is polled every few seconds. If it was edited, its content is passed to the core. The agreed settings from
 which it was last written are stored too, so a file that is only about to be rewritten does not count as edited.

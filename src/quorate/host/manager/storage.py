@@ -3,7 +3,7 @@ promised epoch.
 
 The promise is this node's durable commitment to accept nothing from an older epoch, like Raft's current term. A lineage
 identifies one history of the configuration, and a position is a point in it. A fork is a configuration that the cluster
-did not choose after a split.
+did not choose after a split. The promise table is a separate thing: it records the nodes' promises to self-fence.
 
 The directory holds `cib-N.xml` (the CIB with a trailer of version and checksum), `journal-N` (the records since
 generation N), `promise`, `forks/` and `lock`. When a call returns, its data is durable. The data of an interrupted call
@@ -149,7 +149,7 @@ class Storage:
         try:
             self._append(records)
         except StorageError as failure:
-            self._broken = f"{failure}; refusing further changes until the whole state is stored anew"
+            self._broken = f"{failure}; refusing further changes until the whole state is stored again"
             raise
 
     def _append(self, records: Sequence[tuple[Position, bytes]]) -> None:
@@ -273,6 +273,7 @@ class Storage:
                 entry.unlink(missing_ok=True)
 
     def _numbers(self, pattern: re.Pattern[str]) -> list[int]:
+        """Return the generation numbers of the files whose names match `pattern`, highest first."""
         try:
             names = os.listdir(self.directory)
         except OSError as error:
@@ -287,7 +288,7 @@ class Storage:
                 return generation
             damaged_name = self._set_aside(name)
             report.append(
-                f"{self.directory / name} is damaged: it was passed over for the generation before it "
+                f"{self.directory / name} is damaged: it was skipped in favour of the previous generation "
                 f"and kept as {damaged_name}; check the disk"
             )
         return None
@@ -302,7 +303,7 @@ class Storage:
             return promise, False
         damaged_name = self._set_aside("promise")
         path = self.directory / "promise"
-        report.append(f"{path} is damaged and kept as {damaged_name}; epochs go on after a gap; check the disk")
+        report.append(f"{path} is damaged and kept as {damaged_name}; epochs continue after a gap; check the disk")
         return Promise(), True
 
     def _replay(

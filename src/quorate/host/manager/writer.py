@@ -1,10 +1,12 @@
-"""The storage thread. It does all durable writes, in the order of the requests and outside the event loop.
+"""The manager's storage thread. It does all durable writes, in the order of the requests and outside the event loop.
 
 Requests that arrive during a flush are written together, and consecutive journal records share one fsync. Each request
-is answered with its own `Saved` event, which contains the error if the write failed. For the terms promise, lineage and
-fork, see `storage`.
+is answered with its own `Saved` event, which contains the error if the write failed. `history` writes the long-term
+history of the configuration in the same thread.
 
-`history` writes the long-term history of the configuration in the same thread.
+A promise is this node's commitment to accept nothing from an older epoch (like Raft's current term). A lineage
+identifies one history of the configuration, and a fork is a configuration that the cluster did not choose after a
+split. See `storage` for details.
 """
 
 from __future__ import annotations
@@ -66,7 +68,7 @@ class _State(msgspec.Struct, frozen=True):
 class _Fork(msgspec.Struct, frozen=True):
     name: str
     xml: bytes
-    lost: bool
+    lost: bool  # the fork contains changes that would otherwise be lost
     base: Position | None
 
 
@@ -134,7 +136,7 @@ class Writer:
         except Exception as failure:  # whatever the cause, the data is not durable, and the manager must know
             error = str(failure) or type(failure).__name__
             self._report("error", "storage-failed", {"what": _describe_job(group[0]), "error": error})
-        # oldest last: then all of them count together, and one acknowledgement covers them
+        # acknowledge the oldest last, so that all of them take effect together and one acknowledgement covers them
         for job in reversed(group):
             if isinstance(job, (_State, effects.AppendJournal, effects.SavePromise, effects.SavePromiseTable)):
                 self._post(events.Saved(key=job.key, error=error, shortage=shortage))

@@ -107,6 +107,7 @@ class _Pinger(msgspec.Struct):
     outcomes: dict[str, Echo] = msgspec.field(default_factory=dict)
     _payload: bytes = b""
     _identifier: int = 0
+    # (address, send time), by sequence number
     _sent: dict[int, tuple[str, int]] = msgspec.field(default_factory=dict)
     _sequence: int = 0
     _raw: bool = False
@@ -193,7 +194,7 @@ def _open(version: int, interface: str) -> tuple[socket.socket, bool]:
             cause = str(error.strerror)
             continue
         return sock, kind == socket.SOCK_RAW
-    raise ProbeError(f"no socket for ICMP over IPv{version}: {cause}; run as root or open net.ipv4.ping_group_range")
+    raise ProbeError(f"no socket for ICMP over IPv{version}: {cause}; run as root or widen net.ipv4.ping_group_range")
 
 
 def _set_filter(sock: socket.socket, version: int) -> None:

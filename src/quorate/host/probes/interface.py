@@ -115,7 +115,7 @@ def _parse_route(answer: bytes, address: str) -> Route:
     try:
         interface = socket.if_indextoname(number)
     except OSError:
-        raise ProbeError(f"no route to {address}: interface {number} has just gone") from None
+        raise ProbeError(f"no route to {address}: interface {number} has just disappeared") from None
     return Route(
         interface=interface,
         source=str(ip_address(attributes[_RTA_PREFSRC])) if _RTA_PREFSRC in attributes else "",

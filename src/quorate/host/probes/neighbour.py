@@ -2,8 +2,8 @@
 root.
 
 All responders within the timeout are returned, so a duplicate address shows as two MACs. The requests change no host's
-neighbour table: ARP sends a probe (RFC 5227), unless `own_address` is given because some machines ignore probes without
-a source address.
+neighbour table: ARP sends a probe (RFC 5227), unless `source_address` is given because some machines ignore probes
+without a source address.
 """
 
 from __future__ import annotations
@@ -37,17 +37,17 @@ async def holders(
 ) -> frozenset[str]:
     """Return the MACs that claim `address`, excluding this machine's own.
 
-    With `with_own`, only the MAC of the sending NIC is excluded. With `until_first`, return at the first reply. Raises
-    ProbeError if the address is not on one of this machine's networks, or the socket cannot be opened.
+    With `include_local`, only the MAC of the sending NIC is excluded. With `stop_at_first`, return at the first reply.
+    Raises ProbeError if the address is not on one of this machine's networks, or the socket cannot be opened.
     """
     if not interface_name:
         route = interface.route_to(address)
         if route.gateway:
-            raise ProbeError(f"{address} is behind the gateway {route.gateway}: nobody here can be asked for it")
+            raise ProbeError(f"{address} is behind the gateway {route.gateway}: it cannot be probed on a local network")
         interface_name, own_address = route.interface, own_address or route.source
     state = interface.state_of(interface_name)
     if not state.is_up or state.has_carrier is False:
-        raise ProbeError(f"interface {interface_name} has no carrier: look at the cable and at the switch's port")
+        raise ProbeError(f"interface {interface_name} has no carrier: check the cable and the switch port")
     probe_class = _Arp if ip_address(address).version == 4 else _Discovery
     probe = probe_class(address, state, own_address)
     try:
@@ -74,7 +74,7 @@ class _NeighbourProbe(abc.ABC):
         asyncio.get_running_loop().add_reader(self._socket.fileno(), self._on_readable)
 
     async def wait(self, seconds: float, until_first: bool) -> bool:
-        """Wait for replies, and return whether the probe can stop. Without `until_first`, always wait the full time,
+        """Wait for replies, and return whether the probe can stop. Without `stop_at_first`, always wait the full time,
         since other hosts may hold the address too.
         """
         if not until_first:

@@ -1,1 +1,3 @@
-"""Read-only checks with which a node reports whether it could start a service."""
+"""The readiness check (`quorate drill`): read-only checks with which a node reports whether it could start a service,
+so that problems are found before a failover.
+"""

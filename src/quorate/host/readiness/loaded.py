@@ -1,4 +1,5 @@
-"""Finds the files from which a service loads code or configuration.
+"""Finds the files from which a service loads code or configuration, for the readiness check (which tests whether a node
+could start a service).
 
 The readiness check runs the service's own configuration test, and any user who can write one of these files controls
 what that test does. Data files are left out, because a web server that runs as root may serve any user's files.
@@ -67,13 +68,14 @@ def _is_output(path: str) -> bool:
 
 
 def _directory_of(pattern: str) -> str:
+    """Return the directory in which the wildcards of a glob pattern begin."""
     return os.path.dirname(re.split(r"[*?\[$]", pattern, maxsplit=1)[0] + "x")
 
 
 def _with_includes(paths: list[str]) -> dict[str, None]:
     """Return the paths with everything that they include or load, wherever it is. Raises NotChecked."""
     collected: dict[str, None] = {}
-    # each with the directory of its main file
+    # (path, directory of the main file that included it)
     stack = [(path, os.path.dirname(path)) for path in reversed(paths)]
     while stack:
         path, base = stack.pop()

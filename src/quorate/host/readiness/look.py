@@ -1,8 +1,9 @@
 """Collects a node's facts about a set of services, for the readiness check: could this node start them?
 
-`python -m quorate.host.readiness.look` reads a request (`Look`) from standard input and writes a `Readiness` report. A
-`Candidate` is one service to check, and a `Fact` is one observation that can be compared between nodes. The check
-changes nothing. It is a separate process with a low priority, so that it delays nothing else.
+`python -m quorate.host.readiness.look` reads a request from standard input and writes a `Readiness` report. A
+`Candidate` is one service to check, and a `Fact` is one observation (kind, name, value, origin) that can be compared
+between nodes. `say` creates a localized message. The check changes nothing. It is a separate process with a low
+priority, so that it delays nothing else.
 """
 
 from __future__ import annotations
@@ -210,6 +211,7 @@ def _network(
     node_facts: _NodeFacts,
     texts: list[str],
 ) -> Iterator[Fact]:
+    """Yield the facts about a service's ports, virtual IP and host names."""
     pids = set(processes)
     if candidate.is_active:
         for path in reach.paths:

@@ -1,5 +1,8 @@
 """Readiness facts about packages (dpkg or rpm): which ones a service needs, their versions, and whether their files are
 unmodified.
+
+A `Fact` is one observation (kind, name, value). The readiness check compares these facts between nodes to find out
+whether a node could start a service.
 """
 
 from __future__ import annotations
@@ -15,8 +18,8 @@ from quorate.checks.programs import output
 from quorate.model.readiness import Fact
 
 _QUERY_PATHS_MAX = 1000  # paths in one call
-_CHECKED_MAX = 12
-_DEPTH_MAX = 4
+_CHECKED_MAX = 12  # packages that are verified, and paths that are looked up with rpm
+_DEPTH_MAX = 4  # levels of dependencies that are followed
 _IGNORED = ("/usr/share/doc", "/usr/share/man", "/usr/share/info", "/usr/share/locale", "/usr/share/lintian")
 _DAMAGED = re.compile(r"^(?P<marks>\S+)\s+(?:(?P<kind>[a-z])\s+)?(?P<path>/.*)$")
 _UNFINISHED = ("H", "U", "F")  # half installed, unpacked, half configured
@@ -28,7 +31,7 @@ class Package(msgspec.Struct, frozen=True, kw_only=True):
 
     version: str
     state: str = "ii"  # dpkg's status abbreviation; "ii" if it is properly installed
-    needs: tuple[str, ...] = ()  # its dependencies
+    needs: tuple[str, ...] = ()
 
 
 def list_installed() -> Mapping[str, Package]:

@@ -1,7 +1,8 @@
 """Finds the files and directories that a service needs, and collects readiness facts about them.
 
-The facts are each path's type, mode and owner, and a digest of its text without comments, secrets and node-specific
-names. The readiness check compares them between nodes.
+A `Fact` is one observation: its kind, the path, its value, and the parameter or file that names the path. The facts
+here are each path's type, mode and owner, and a digest of its text without comments, secrets and node-specific names.
+The readiness check compares them between nodes to find out whether a node could start the service.
 """
 
 from __future__ import annotations
@@ -32,6 +33,7 @@ FILE_BYTES_MAX = 1024 * 1024
 DIRECTORY_ENTRIES_MAX = 100
 _WORDS_MAX = 20_000  # per file
 _IGNORED = ("/proc", "/sys", "/dev", "/tmp", "/var/tmp")
+# files here are listed, but not searched for further paths
 _NOT_READ = ("/usr", "/bin", "/sbin", "/lib", "/lib64", "/run", "/var/run", "/var/log", "/var/cache", "/boot")
 _ABSOLUTE = re.compile(r"""(?<![\w./}$)*-])/[^\s"'`<>|;,(){}\[\]\\]*""")
 _RELATIVE = re.compile(r"""(?<![\w./$\\{*-])[\w*][\w.+@*?-]*(?:/[\w.+@*?-]+)*""")
@@ -210,8 +212,8 @@ def kind_of(path: str) -> str:
 
 
 class Contents:
-    """Computes salted digests with which nodes compare files. `marks` are words that naturally differ between nodes,
-    such as names and addresses.
+    """Computes salted digests with which nodes compare files. `node_specific_words` are words that naturally differ
+    between nodes, such as names and addresses.
     """
 
     def __init__(self, salt: bytes, marks: Sequence[str]) -> None:

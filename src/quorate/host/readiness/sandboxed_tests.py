@@ -1,7 +1,9 @@
-"""Decides which programs the readiness check runs for a service, and as which user: `ldd`, the agent's `validate-all`,
-and the service's own test.
+"""Decides which programs the readiness check (could this node start a service?) runs, and as which user: `ldd`, the
+agent's `validate-all`, and the service's own configuration test.
 
-All of them run in a sandbox, never directly on the machine.
+All of them run in a sandbox, never directly on the machine. A `Candidate` is the service to check. Each result is a
+`Fact`, an observation that is compared between nodes; a check that cannot be run safely yields a message (`Said`)
+instead.
 """
 
 from __future__ import annotations
@@ -27,8 +29,8 @@ _TestBuilder = Callable[[Mapping[str, str]], "tuple[str, ...] | None"]
 
 
 def _program(parameters: Mapping[str, str], name: str, *usual: str) -> str:
-    """Return the path of the program that the parameter `name` gives, or else of the first installed one in `usual`, or
-    "".
+    """Return the path of the program that the parameter `name` gives, or else of the first installed one in
+    `fallbacks`, or "".
     """
     names = (parameters.get(name, ""), *usual)  # an agent's default may be meant for another distribution
     return next(
@@ -166,6 +168,7 @@ def library_facts(candidate: Candidate, programs: Iterable[str], libraries: list
 
 
 def _ldd_as_root(candidate: Candidate, program: str, text: str) -> str:
+    """Run ldd again as root if the service runs as root. Otherwise return the previous output, `text`."""
     if service_user(candidate):
         return text
     return run(["ldd", program], loads=(program, *_FOUND_LIBRARY.findall(text)), sandbox=Sandbox()).out

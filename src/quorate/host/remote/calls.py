@@ -1,9 +1,9 @@
-"""The manager's side of the connections to remote nodes. It executes the effects `CallRemote` (connect), `ToRemote`
-(send) and `HangUp` (disconnect).
+"""The manager daemon's side of the connections to remote nodes (as in Pacemaker Remote). It executes the effects
+`CallRemote` (connect), `ToRemote` (send) and `HangUp` (disconnect) that the manager's state machine requests.
 
-Commands that run on a remote node are clients of this manager, like those on its local socket. They may not send every
-request, because a remote node is not a member (`core/remotes/rights`). If an action has secret parameters (`lrm://`),
-their values are sent to the remote node before the action.
+Commands that run on a remote node are clients of this manager, like those on its local socket; their requests arrive as
+`remote.Question`. They may not send every request, because a remote node is not a member (`core/remotes/rights`). If an
+action has secret parameters (`lrm://`), their values are sent to the remote node before the action.
 """
 
 from __future__ import annotations
@@ -100,7 +100,7 @@ class Calls:
             self._post(events.RemoteLost(node=node, call=effect.call, cause=str(error)))
             return
         self._links[node] = link
-        cause = "it was ended"
+        cause = "it was closed"
 
         def on_message(data: bytes) -> None:
             message = remote.decode_from_remote(data)
@@ -185,7 +185,7 @@ class Calls:
                 f"{node} is a remote node, which may not ask for this; do it on a node of the cluster",
             )
         elif len(question.user) + sum(map(len, question.groups)) > CALLER_CHARACTERS_MAX:
-            refusal = (_RC_PERMISSION, f"the names of the user and his groups on {node} are too long")
+            refusal = (_RC_PERMISSION, f"the names of the user and their groups on {node} are too long")
         elif sum(entry[0] is link for entry in self._clients.values()) >= QUESTIONS_MAX:
             refusal = (_RC_BUSY, f"{QUESTIONS_MAX} commands of {node} wait for an answer; try again later")
         if refusal is not None:

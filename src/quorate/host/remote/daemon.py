@@ -1,8 +1,8 @@
 """`quorate remote`: the daemon that runs agents on a machine that is not a cluster member, like Pacemaker Remote.
 
-It listens, and a cluster node connects to it (`host/remote/calls`). The decisions are made in `core/remotes/node`.
-Commands that agents and users run here reach the cluster over the same connection, through a local socket like that of
-a cluster node's manager.
+It listens, and a cluster node (its "host") connects to it (`host/remote/calls`). The decisions are made by the state
+machine in `core/remotes/node`, whose effects this daemon executes. Commands that agents and users run here reach the
+cluster over the same connection, through a local socket like that of a cluster node's manager daemon.
 
 Exit codes: 0 the cluster has released this node, or no cluster was connected; 1 it cannot listen; 78 the key file
 cannot be used.
@@ -55,7 +55,7 @@ _ALARM_POLL_S = 1.0  # asyncio's clock stops while the machine is suspended
 
 
 class Alarm:
-    """Named timers on the event loop. `fire` is called with the name of each due timer, never from inside a method
+    """Named timers on the event loop. `on_due` is called with the name of each due timer, never from inside a method
     call.
     """
 
@@ -91,7 +91,7 @@ class Alarm:
 KEY_FILE = "/etc/quorate/remotekey"
 RUN_DIR = "/run/quorate"
 SOCKET = "manager.sock"  # where commands expect the cluster's socket
-CALLERS_MAX = 16  # connections that are not authenticated yet
+CALLERS_MAX = 16  # connections
 _POKE = remote.encode(remote.Poke())
 _CHECK_S = 5.0  # time between checks for stuck clients
 _RC_DISCONNECTED = 102
@@ -127,7 +127,7 @@ class Daemon:
         ] = {}  # oldest first; the peer's address, or "" once it is authenticated
         self._rejection_logged_at = -SECOND
         self._wall = -1
-        self._reported: dict[str, tuple[RemoteLink, str | None]] = {}  # by attribute
+        self._reported: dict[str, tuple[RemoteLink, str | None]] = {}  # (session, value), by attribute name
         self._ipc = IpcServer(run / SOCKET, self._on_local_request, log)
         self._check_task = asyncio.get_running_loop().create_task(self._check_periodically())
 
@@ -170,7 +170,7 @@ class Daemon:
         if self._node.is_leaving:
             self._finish()  # on a second signal, exit at once
             return
-        self._log.write("notice", "stopping", {"process": "The remote node", "cause": "it was told to"})
+        self._log.write("notice", "stopping", {"process": "The remote node", "cause": "it received a stop signal"})
         self._perform(self._node.leave())
 
     def _finish(self) -> None:
@@ -227,7 +227,7 @@ class Daemon:
                 case effects.RunAgent() | effects.RunFenceAgent() | effects.KillAgent() | effects.LoadMetadata():
                     self._agents.perform(output)
                 case _:
-                    raise TypeError(f"an effect that no remote node knows: {type(output).__name__}")
+                    raise TypeError(f"unknown effect on a remote node: {type(output).__name__}")
 
     def _save_facts(self, data: bytes) -> None:
         try:
@@ -284,7 +284,7 @@ class Daemon:
         self._session = link
         self._log.write("notice", "remote-session", {"host": begin.host, "peer": link.peer})
         self._perform(outputs)
-        cause = "it was ended"
+        cause = "it was closed"
 
         def on_data(data: bytes) -> None:
             if self._session is link:  # messages from a host that another one has replaced may still arrive
@@ -402,7 +402,7 @@ def run_remote_node(key_file: str, address: str | None, port: int, run_dir: str,
         click.echo(f"error: {error}", err=True)
         return 78
     except OSError as error:
-        click.echo(f"error: {run}: cannot be made: {error.strerror}; choose another --run-dir", err=True)
+        click.echo(f"error: {run}: cannot be created: {error.strerror}; choose another --run-dir", err=True)
         return 78
     log = Log(key.node, "remote", log_file)
     if not given and (warning := builds.pin()):  # nobody upgrades a running container

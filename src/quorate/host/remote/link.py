@@ -17,7 +17,7 @@ from quorate.base.handshake import HELLO_BYTES, MAGIC_BYTES, TAG_BYTES, Authenti
 from quorate.model.files.authkey import AuthKey
 from quorate.model.messages import protocol
 
-# What makes the connection to a remote node private and authentic: the handshake (`quorate.base.handshake`) with that node's key.
+# The connection is encrypted and authenticated by a handshake (`quorate.base.handshake`) with the remote node's key.
 
 
 _PROTOCOL = handshake.ProtocolId(b"quorate-remote-1", b"quorate remote connection 1\0")
@@ -37,7 +37,7 @@ def respond_to_hello(hello: bytes, keys: Sequence[AuthKey]) -> tuple[bytes, Sess
     Raises AuthenticationError.
     """
     if not hello.startswith(_PROTOCOL.magic):
-        raise AuthenticationError("it does not speak as a quorate of this version does")
+        raise AuthenticationError("it does not speak the protocol of this quorate version")
     epoch = hello[MAGIC_BYTES]
     if all(key.epoch != epoch for key in keys):
         raise AuthenticationError(
@@ -111,7 +111,7 @@ class RemoteLink:
     async def receive(self, seconds: float, longest: int = FRAME_BYTES_MAX) -> bytes:
         """Return the next message. Raises LinkBroken.
 
-        `longest` limits its size, which should be small for a peer that may be replaying a recorded handshake.
+        `max_bytes` limits its size, which should be small for a peer that may be replaying a recorded handshake.
         """
         try:
             async with asyncio.timeout(seconds):
@@ -151,10 +151,10 @@ async def call(address: str, port: int, key: AuthKey) -> RemoteLink:
         raise LinkBroken(f"{address} port {port}: no answer") from None
     except asyncio.IncompleteReadError:
         raise LinkBroken(
-            f"{address} port {port}: it ended the connection; does `quorate remote` run there, with the key file of this node?"
+            f"{address} port {port}: it closed the connection; does `quorate remote` run there, with the key file of this node?"
         ) from None
     except UnicodeError:
-        raise LinkBroken(f"{address!r} is no address and no host name; correct the parameter server") from None
+        raise LinkBroken(f"{address!r} is neither an address nor a host name; correct the parameter server") from None
     except (OSError, AuthenticationError) as error:
         raise LinkBroken(f"{address} port {port}: {_format_error(error)}") from None
 
@@ -171,7 +171,7 @@ async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, key
             return RemoteLink(reader, writer, seal)
     except (TimeoutError, asyncio.IncompleteReadError):
         writer.close()
-        raise LinkBroken("it connected and did not say who it is") from None
+        raise LinkBroken("it connected but did not identify itself") from None
     except (OSError, AuthenticationError) as error:
         writer.close()
         raise LinkBroken(_format_error(error)) from None

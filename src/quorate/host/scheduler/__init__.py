@@ -1,1 +1,1 @@
-"""The scheduler worker process."""
+"""The scheduler worker: the process that computes transition graphs from the CIB, like pacemaker-schedulerd."""

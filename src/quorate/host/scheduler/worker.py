@@ -1,5 +1,5 @@
-"""The scheduler worker: a long-lived process that does one run at a time, so that a large run delays nothing else on
-the node.
+"""The scheduler worker: a long-lived process that computes transition graphs for the manager daemon. It does one run at
+a time, so that a large run delays nothing else on the node.
 
 It listens on `RUN_DIR/scheduler.sock` (same user only) for msgpack frames, and answers each `SchedulerJob` with a
 `SchedulerResult`. Inputs are saved for troubleshooting as `STATE_DIR/pengine/pe-input-N.bz2`, up to the number in the
@@ -52,7 +52,7 @@ _READ_BYTES = 1024 * 1024
 class SchedulerJob(msgspec.Struct, frozen=True, array_like=True):
     """A request to schedule a CIB at the wall-clock time `wall`."""
 
-    key: int
+    key: int  # identifies the job; the result repeats it
     wall: int
     cib: bytes
     kept: int = SERIES_MAX_DEFAULT  # how many inputs are kept; negative means as many as possible
@@ -68,7 +68,7 @@ class SchedulerResult(msgspec.Struct, frozen=True, array_like=True):
 
 
 class WorkerHello(msgspec.Struct, frozen=True, array_like=True):
-    """The first frame on each connection. `process` is the PID to kill if a run takes too long."""
+    """The first frame on each connection. `pid` is the process to kill if a run takes too long."""
 
     process: int
 
@@ -99,7 +99,7 @@ class Inputs:
         return str(self._path(self._next % limit)) if (limit := _effective_limit(series_max)) else ""
 
     def keep(self, cib: bytes, series_max: int = SERIES_MAX_DEFAULT) -> None:
-        """Queue an input for writing. This blocks only if WAITING_MAX inputs are already queued."""
+        """Queue an input for writing. This blocks only if QUEUED_INPUTS_MAX inputs are already queued."""
         if self._thread is None:
             self._thread = threading.Thread(target=self._work, name="inputs", daemon=True)
             self._thread.start()

@@ -1,6 +1,8 @@
-"""Kills what is left of a service after its agent has reported a successful stop.
+"""Kills what is left of a service (a resource's processes) after its agent has reported a successful stop.
 
-`core/leftovers.py` decides which processes belong to the service. This module decides when they get which signal.
+`core/leftovers.py` decides which processes belong to the service. This module decides when they get which signal. A
+`Survey` is a snapshot of the service's live processes, by PID. A main process is one that an agent's action left
+running and whose parent is not part of the service.
 """
 
 from __future__ import annotations
@@ -61,7 +63,7 @@ class Clearing:
         self._own: dict[ProcessKey, Process] = {}
         self._left: dict[ProcessKey, Process] = {}
         self._found_at: dict[ProcessKey, float] = {}
-        self._terminated: set[Process] = set()
+        self._terminated: set[Process] = set()  # the processes that have been sent SIGTERM
         self._decided_at: float | None = None
         self._killed_at: float | None = None  # the first round in which all processes got SIGKILL
 
@@ -102,7 +104,7 @@ class Clearing:
         return len(mains) > 1 and not any(main.has_exited for main in mains)
 
     def _classify(self, living: Survey, elapsed: float) -> None:
-        """Classify the new processes. Earlier verdicts stand, because killing one process changes the facts about the
+        """Classify the new processes. Earlier decisions stand, because killing one process changes the facts about the
         others.
         """
         keys = {pid: entry.process.key for pid, entry in living.items()}
@@ -143,5 +145,5 @@ class Clearing:
 
 
 def format_processes(processes: Collection[Process]) -> tuple[str, ...]:
-    """Format processes for messages, as in "12 (nginx)". Only the first NAMED_MAX are included."""
+    """Format processes for messages, as in "12 (nginx)". Only the first LISTED_PROCESSES_MAX are included."""
     return tuple(f"{process.pid} ({process.name or '?'})" for process in list(processes)[:NAMED_MAX])

@@ -1,7 +1,9 @@
-"""Selects the processes of a service that the kernel watches, and reports their exits and what they mean for the
-service.
+"""Selects the processes of a service (a resource) that the kernel watches, and reports their exits and what they mean
+for the service.
 
-In this file, a supervisor is a watched ancestor of a process within the same service, not quorate's own supervisor.
+A main process is one that an agent's action left running and whose parent is not part of the service. In this file, a
+supervisor is a watched ancestor of a process within the same service, not quorate's own supervisor. Watching is
+optional: after an internal error it is disabled, and methods marked `@guarded(x)` then return x.
 """
 
 from __future__ import annotations
@@ -59,7 +61,7 @@ class ExitWatch:
         their parent.
         """
         oldest = sorted(mains, key=lambda main: (main.began, main.pid))[:WATCHED_MAX]
-        # such as a script that starts one program after another
+        # true for a service such as a script that starts one program after another
         has_churn = self._benign_exits[service] >= BENIGN_EXITS_MAX
         self._chains[service] = tuple((main,) if has_churn else chain_below(main) for main in oldest)
         self.kernel.watch(

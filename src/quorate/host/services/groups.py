@@ -27,7 +27,7 @@ class NoGroups(Exception):
 
 
 def own_group(process: str = "self") -> Path:
-    """Return the control group of a process. Raises NoGroups."""
+    """Return the control group of a process. Raises CgroupsUnavailable."""
     try:
         lines = kernel.read_lines(f"/proc/{process}/cgroup")
     except OSError as error:
@@ -39,7 +39,8 @@ def own_group(process: str = "self") -> Path:
 
 
 def directory_of(path: str) -> Path:
-    """Return the directory of a group, given its path as the kernel or systemd reports it. Raises NoGroups."""
+    """Return the directory of a group, given its path as the kernel or systemd reports it. Raises CgroupsUnavailable.
+    """
     try:
         mounts = kernel.read_lines("/proc/self/mountinfo")
     except OSError as error:
@@ -81,7 +82,7 @@ class Groups:
         self.why_not = ""  # why groups cannot be used, worded as the end of a sentence
 
     def prepare(self) -> None:
-        """Check whether groups can be created here, and set `why_not` if they cannot."""
+        """Check whether groups can be created here, and set `unavailable_reason` if they cannot."""
         try:
             base = own_group() / self._directory_name
             directories.make(base, 0o755)
@@ -90,7 +91,7 @@ class Groups:
         except NoGroups as error:
             self.why_not = str(error)
         except OSError as error:
-            self.why_not = f"{error.filename} cannot be made: {error.strerror}"
+            self.why_not = f"{error.filename} cannot be created: {error.strerror}"
         else:
             self._base, self.why_not = base, ""
 

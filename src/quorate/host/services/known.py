@@ -1,6 +1,8 @@
-"""What this node knows about its services' processes: which are the main processes, and which were seen below them.
+"""What this node knows about the processes of its services (resources): which are the main processes, and which were
+seen below them.
 
-A main process is one that an agent's action left running and whose parent is not part of the service.
+A main process is one that an agent's action left running and whose parent is not part of the service. The keeper (the
+wrapper process around an agent action) records them. A `Survey` is a snapshot of a service's live processes, by PID.
 `core/leftovers.py` uses these facts to decide what belongs to a service.
 """
 
@@ -37,6 +39,7 @@ class KnownProcesses:
         self._groups, self._records = groups, records
         self._mains: dict[str, tuple[Process, ...]] = {}
         self._sessions: dict[str, dict[int, int]] = {}  # session IDs of the main processes, by PID
+        # the checksum of the agent and the parameters with which each service was started
         self._definitions: dict[str, int] = {}
         # the highest ancestor of each process, as of the last survey
         self._roots: dict[str, dict[Process, Process]] = {}

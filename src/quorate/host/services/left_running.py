@@ -1,6 +1,7 @@
-"""Tracks the processes that stops have left running on purpose, until they exit.
+"""Tracks the processes that resource stop actions have left running on purpose, until they exit.
 
-They are stored in the run directory for the next manager of this boot. A failed write is retried at each poll.
+They are stored in the run directory, so that a restarted manager daemon knows them until the next reboot. A failed
+write is retried at each poll.
 """
 
 from __future__ import annotations
@@ -31,7 +32,8 @@ class LeftRunning:
     """
 
     def __init__(self, loop: Loop, file: Path, groups: Groups, is_started: Callable[[str], bool]) -> None:
-        self.roots: dict[str, tuple[Process, ...]] = {}  # those whose parent is not among them
+        # the topmost processes: those whose parent is not left running too
+        self.roots: dict[str, tuple[Process, ...]] = {}
         self.on_change: Callable[[], None] = lambda: None
         self._loop, self._file, self._groups, self._is_started = loop, file, groups, is_started
         self._processes: dict[str, tuple[Process, ...]] = {}

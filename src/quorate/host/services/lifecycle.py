@@ -1,9 +1,10 @@
-"""Follows this node's services through their actions: what a start, a monitor, a probe and a stop mean for their
-processes.
+"""Follows this node's services (resources) through their actions: what a start, a monitor, a probe and a stop mean for
+their processes. The agent runner calls it.
 
-A wrapper process around the agent, the keeper (`keeper_program`), reports the main processes after a start. `known`
-holds them, `exits` watches them, and `clearing` kills what a stop leaves. Nothing here can fail an action: a service
-whose processes are unknown is still run.
+A service's main processes are those that an action left running and whose parent is not part of the service. A wrapper
+process around the agent, the keeper (`keeper_program`), reports them after a start. The module `known` holds them,
+`exits` watches them, and `clearing` kills what a stop leaves. Nothing here can fail an action: a service whose
+processes are unknown is still run.
 """
 
 from __future__ import annotations
@@ -51,7 +52,7 @@ class Services:
         self.left = self._known.left
         self._exits = ExitWatch(loop, report, guard)
         self._kernel = self._exits.kernel
-        self._settling: set[str] = set()  # services that were started less than SETTLED_S ago
+        self._settling: set[str] = set()  # services that were started less than SETTLE_DELAY_S ago
         self._unconfirmed: set[str] = set()  # services that lost a main process while settling
         # processes that an action had started when it was killed
         self._interrupted: dict[str, list[Process]] = {}
@@ -93,8 +94,8 @@ class Services:
         self._interrupted.setdefault(service, []).extend(started)
 
     def on_action_finished(self, service: str, operation: str, killed: int = 0) -> int:
-        """Record the main processes after one of SPAWNING_ACTIONS. `killed` is the action's process group, if that was
-        killed.
+        """Record the main processes after one of SPAWNING_ACTIONS. `killed_pgid` is the action's process group, if that
+        was killed.
 
         Return the errno with which executing the agent failed, or 0.
         """

@@ -76,9 +76,9 @@ def program_of(pid: int) -> str:
 
 
 def topmost(pids: Iterable[int], dying: int = 0) -> tuple[Process, ...]:
-    """Return the living processes among `pids` whose parent is not among them.
+    """Return the live processes among `pids` whose parent is not among them.
 
-    `dying` is a process group that was just killed and may take a moment to exit. Its members are ignored.
+    `dying_pgid` is a process group that was just killed and may take a moment to exit. Its members are ignored.
     """
     living = {
         pid: entry

@@ -1,4 +1,5 @@
-"""Stores the main processes of each service in the run directory, so that the next manager of this boot knows them.
+"""Stores the main processes of each service in the run directory, so that a restarted manager daemon knows them until
+the next reboot. A main process is one that an agent action left running and whose parent is not part of the service.
 
 The keeper (the wrapper process around an agent action) writes a service's record at the end of the action, and the
 manager completes it. A record that cannot be written or read is not an error: the service's processes are then found
@@ -24,13 +25,13 @@ _NAME_BYTES_MAX = 250  # leaves room for the prefix of an unfinished file
 
 
 class KeeperRecord(msgspec.Struct, frozen=True):
-    """The main processes of a service. The keeper writes `first` or `error`, and the manager adds the rest."""
+    """The main processes of a service. The keeper writes `main_processes` or `error`, and the manager adds the rest."""
 
-    first: tuple[Process, ...] = ()  # the main processes
+    first: tuple[Process, ...] = ()
     error: int = 0  # the errno with which executing the agent failed
     sessions: dict[int, int] = {}  # session IDs of the main processes, by PID
     definition: int = 0  # `ServiceDefinition.checksum`; 0 if it is not known
-    format: int = 1  # Format 1 has only `first` and `error`. The keeper writes it, too.
+    format: int = 1  # Format 1 has only `main_processes` and `error`. The keeper writes it, too.
 
 
 _DECODER = msgspec.json.Decoder(KeeperRecord)

@@ -1,4 +1,5 @@
-"""Finds the living processes of a service (a survey), and the facts by which `core/leftovers.py` classifies them.
+"""Takes a snapshot (a "survey") of the live processes of a service, and collects the facts by which `core/leftovers.py`
+decides which of them belong to the service after a stop.
 
 Nothing here blocks on a disk: it reads only /proc and the pid files in /run, and enters no file system that is mounted
 below /run.
@@ -47,7 +48,7 @@ def survey(
     """Return the processes in the service's control group, the known ones that are alive, and the descendants of both.
 
     A process that has moved to another unit, container or login session is managed elsewhere, and is not included.
-    `adopted` are the control groups in which the service was restarted manually.
+    `adopted_cgroups` are the control groups in which the service was restarted manually.
     """
     group = groups.of(service)
     group_path = f"/{group.parent.name}/{group.name}/" if group is not None else None

@@ -33,7 +33,7 @@ class ServiceLocation(msgspec.Struct, frozen=True, kw_only=True):
     """Where a service runs."""
 
     group: str = ""  # its control group; "" if it has none
-    first: tuple[int, ...] = ()  # the PIDs of its main processes
+    first: tuple[int, ...] = ()
 
 
 class Usage(msgspec.Struct, frozen=True, kw_only=True):

@@ -1,8 +1,9 @@
 """Receives kernel events when a service's process exits, when all of them have exited, when a local address is removed,
 and when something is unmounted.
 
-An event is only a reason to run the agent's monitor. It does not say whether the service runs. All events reach the
-event loop through one descriptor.
+An event is only a reason to run the resource agent's monitor. It does not say whether the service runs. All events
+reach the event loop through one descriptor. Watching is optional: after an internal error it is disabled, and methods
+marked `@guarded(x)` then return x.
 
 Source: pidfd_open(2), epoll(7), rtnetlink(7); "Control Group v2" of the kernel's documentation on `cgroup.events`;
 proc(5) on `mountinfo`.
@@ -30,7 +31,7 @@ from .processes import Process
 
 _GROUPS = 0x10 | 0x100  # RTMGRP_IPV4_IFADDR, RTMGRP_IPV6_IFADDR
 _DELADDR = 21
-_HEADER, _ADDRESS = struct.Struct("=IHHII"), struct.Struct("=BBBBI")
+_HEADER, _ADDRESS = struct.Struct("=IHHII"), struct.Struct("=BBBBI")  # struct nlmsghdr and struct ifaddrmsg
 _ATTRIBUTE = struct.Struct("=HH")
 _IFA_ADDRESS, _IFA_LOCAL = 1, 2
 _MESSAGES_MAX = 64  # per loop iteration
@@ -41,7 +42,7 @@ _MOUNTS_FRESH_NS = SECOND  # how long a read of the mount table stays valid whil
 
 
 class KernelWatch:
-    """Watches for process exits, removed addresses and unmounted file systems. Call `begin` before any other method.
+    """Watches for process exits, removed addresses and unmounted file systems. Call `start` before any other method.
 
     `on_exit` gets the service, the exited process (None if the service's group has become empty), and its wait status
     if known. `on_address_removed` gets the address, and `on_unmounted` gets the mount point.
@@ -125,7 +126,7 @@ class KernelWatch:
             self._drop(descriptor)
 
     def close(self) -> None:
-        with contextlib.suppress(ValueError):  # `begin` was never called
+        with contextlib.suppress(ValueError):  # `start` was never called
             self._loop.remove_reader(self._poll.fileno())
         for descriptor in list(self._handlers):
             if self._socket is None or descriptor != self._socket.fileno():

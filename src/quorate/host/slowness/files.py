@@ -25,7 +25,7 @@ _INT = 1 << 32
 class Mount(NamedTuple):
     """One line of /proc/PID/mountinfo."""
 
-    number: str  # The mount ID.
+    number: str
     device: str  # Major and minor number, such as "8:1". A mount with major number 0 has no disk of its own.
     point: str
     type: str
@@ -62,8 +62,8 @@ def mount_of(path: str, known_mounts: list[Mount]) -> Mount | None:
 
 
 class PathResolver:
-    """Follows the symbolic links in a path. `reached` is the prefix that is being looked up, so it is useful even if
-    the lookup hangs.
+    """Follows the symbolic links in a path. `current_prefix` is the prefix that is being looked up, so it is useful
+    even if the lookup hangs.
     """
 
     def __init__(self, path: str) -> None:

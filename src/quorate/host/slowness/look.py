@@ -1,7 +1,7 @@
-"""Sample the processes of one slow operation and of its service, print the facts as JSON, and exit.
+"""Sample the processes of one slow resource operation and of its service, print the facts as JSON, and exit.
 
-This is a separate program because it may hang on whatever the operation hangs on. The manager runs it with a time
-limit, and never samples processes itself. It uses only the standard library, which makes it start faster.
+This is a separate program because it may hang on whatever the operation hangs on. The manager daemon runs it with a
+time limit, and never samples processes itself. It uses only the standard library, which makes it start faster.
 
 It takes several samples within a second. A wait that lasts through all samples is what the process is blocked on;
 anything that changes counts as work.
@@ -48,9 +48,9 @@ class SampledProcess:
 class WaitSampler:
     """Samples what the processes of a slow operation are waiting for.
 
-    `main_pid` is the operation's main process, `cgroup` is the directory of the service's control group, and `service`
-    lists the service's main processes. With `has_holder`, `main_pid` is a holder process: its oldest child is the
-    agent, and its other children belong to the service.
+    `main_pid` is the operation's main process, `cgroup` is the directory of the service's control group, and
+    `service_main_pids` lists the service's main processes. With `has_keeper`, `main_pid` is a keeper (the wrapper
+    process around an agent action): its oldest child is the agent, and its other children belong to the service.
     """
 
     def __init__(self, main_pid: int, cgroup: str, service: list[int], *, has_holder: bool) -> None:
@@ -334,7 +334,7 @@ def main(arguments: list[str]) -> None:
     """Take the samples and print the facts as JSON.
 
     The arguments are: the operation's main process; the service's control group ("" for none); the service's main
-    processes; the sampling window in ms; and "kept" if the operation's main process is a holder process.
+    processes; the sampling window in ms; and "kept" if the operation's main process is a keeper (see `WaitSampler`).
     """
     main_pid, cgroup, service, window, holder_flag = arguments
     sampler = WaitSampler(

@@ -1,8 +1,8 @@
 """Facts about the sockets that a slow process waits for: the peer, and the state of the connection.
 
-The sampler of slow operations duplicates the socket's descriptor with `pidfd_getfd`, and only queries its state. This
-avoids reading the table of all connections of the machine, except for a connection that is still being established or
-whose peer is another process on this machine.
+The sampler that explains slow resource operations uses this module. It duplicates the socket's descriptor with
+`pidfd_getfd`, and only queries its state. This avoids reading the table of all connections of the machine, except for a
+connection that is still being established or whose peer is another process on this machine.
 """
 
 from __future__ import annotations
@@ -230,8 +230,8 @@ class _Connection(NamedTuple):
 def last_reply_age_ms(pids: list[int], operation: list[int]) -> int:
     """Return how long ago these processes last replied to a TCP client, or -1 if there is no such client.
 
-    The processes in `operation`, which are waiting for them, do not count as clients: a greeting that they received
-    says nothing about other clients.
+    The processes in `operation_pids`, which are waiting for them, do not count as clients: a greeting that they
+    received says nothing about other clients.
     """
     service_inodes, operation_inodes = _socket_inodes(pids), _socket_inodes(operation)
     ports = {connection.port for connection in _connections(1 << _LISTEN) if connection.inode in service_inodes}

@@ -81,7 +81,7 @@ T = TypeVar("T")
 class ThreadSample(NamedTuple):
     """What a thread is doing at one moment."""
 
-    task: int  # The thread ID.
+    task: int
     state: str  # The state letter, as `ps` shows it.
     call: str = ""  # The system call; "" outside a call, and "?" for a call that is not in the table.
     arguments: tuple[int, ...] = ()

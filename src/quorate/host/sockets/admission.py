@@ -1,4 +1,6 @@
-"""Apply the authorization table to connections: determine the peer's role, and enforce the connection limits."""
+"""Apply the authorization table (`model/access`), which says who may send what to each of a node's sockets, to
+connections: determine the peer's role, and enforce the connection limits.
+"""
 
 from __future__ import annotations
 

@@ -1,10 +1,9 @@
-"""Query the kernel for this node's TCP connections.
+"""Query the kernel for this node's TCP connections: who is connected to a port, how long each peer has been silent, and
+which user owns the other end of a connection within this machine.
 
-It answers who is connected to a port, how long each peer has been silent, and which user owns the other end of a
-connection within this machine.
-
-LIO (the kernel's iSCSI target) keeps a session until all its requests have completed, and those may be queued in a
-volume export. So only the TCP connection shows that the client has gone.
+Volume exports (the devices behind quorate's iSCSI targets) need this. LIO (the kernel's iSCSI target) keeps a session
+until all its requests have completed, and those may be queued in a volume export. So only the TCP connection shows that
+the client has gone.
 
 Source: sock_diag(7), linux/inet_diag.h, and `struct tcp_info` of linux/tcp.h.
 """
@@ -76,7 +75,7 @@ def socket_owner(end: tuple[str, int], other: tuple[str, int]) -> int | None:
         code = -struct.unpack_from("=i", data, _HEADER.size)[0] if kind == NLMSG_ERROR else errno.EPROTO
         if code == errno.ENOENT:
             return None
-        raise OSError(code, "the kernel does not tell its connections")
+        raise OSError(code, "the kernel does not report its connections")
     message = data[_HEADER.size :]
     user, inode = struct.unpack_from("=II", message, _USER_AT)
     # Some kernels report root for a socket without an inode.
@@ -92,7 +91,7 @@ def _receive_connections(netlink: socket.socket) -> Iterator[TcpConnection]:
                 return
             if kind == NLMSG_ERROR:
                 code = -struct.unpack_from("=i", data, _HEADER.size)[0]
-                raise OSError(code, "the kernel does not tell its connections")
+                raise OSError(code, "the kernel does not report its connections")
             yield _parse_connection(data[_HEADER.size : length])
             data = data[(length + 3) & ~3 :]
 

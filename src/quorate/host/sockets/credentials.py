@@ -33,7 +33,9 @@ def group_id(name: str) -> int | None:
 
 
 def is_in_group(connection: socket.socket, primary: int, group: int | None) -> bool:
-    """Return whether the peer was in the group when it connected. `primary` is the peer's primary GID, from `peer_of`."""
+    """Return whether the peer was in the group `gid` when it connected. `primary_gid` is the peer's primary GID, from
+    `peer_credentials`.
+    """
     return group is not None and (primary == group or group in groups_of(connection))
 
 
@@ -66,7 +68,7 @@ GROUP_FILE = Path("/etc/group")
 class LateGroup:
     """Gives the group haclient access to a socket as soon as the group exists.
 
-    `path` is a socket that members may use. `id` is the GID, or None while it is unknown.
+    `path` is a socket that members may use. `gid` is the group's ID, or None while it is unknown.
     """
 
     def __init__(self, path: Path, id: int | None) -> None:

@@ -1,9 +1,9 @@
 """Limit how long partly sent requests may stay on a local socket, and how much memory they may use.
 
-Any client that may connect can start a request and never finish it. `Deadlines` finds the connections whose request has
-been incomplete for too long; a connection that has sent nothing yet counts as incomplete. `MemoryBudget` limits the
-bytes that the requests of all connections hold, with a lower limit for untrusted clients. It evicts from the user who
-holds the most, so that no user can lock others out.
+Any client that may connect can start a request and never finish it. `RequestDeadlines` finds the connections whose
+request has been incomplete for too long; a connection that has sent nothing yet counts as incomplete. `MemoryBudget`
+limits the bytes that the requests of all connections hold, with a lower limit for untrusted clients. It evicts from the
+user who holds the most, so that no user can lock others out.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ REQUEST_TIMEOUT_NS = 30 * SECOND
 class Deadlines:
     """The deadlines of partly sent requests, by connection number.
 
-    Call `heard` once when a connection opens, and after each read. Each complete request restarts the timeout.
+    Call `on_read` once when a connection opens, and after each read. Each complete request restarts the timeout.
     """
 
     def __init__(self, timeout_ns: int = REQUEST_TIMEOUT_NS) -> None:
@@ -75,8 +75,9 @@ def user_with_most(holders: Iterable[_Holder], newest: _Holder, amount: Callable
 class MemoryBudget(Generic[_Holder]):
     """Limits the memory that the connections of a socket hold together.
 
-    `trusted` and `others` are the limits in bytes for all trusted and for all untrusted connections. A connection that
-    holds at most `SMALL` bytes is admitted unchecked; the connection limit bounds the total of those.
+    `trusted_limit` and `untrusted_limit` are the limits in bytes for all trusted and for all untrusted connections. A
+    connection that holds at most `UNCHECKED_BYTES` is admitted unchecked; the connection limit bounds the total of
+    those.
 
     `amount` returns the bytes that a connection holds, by default those of its requests. `eviction_key` returns the
     part of that amount that decides which connection is evicted.

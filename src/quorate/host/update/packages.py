@@ -1,8 +1,9 @@
-"""Run package managers unattended for the updater: apt, dnf, zypper, or a program that the user supplies.
+"""Run package managers unattended for the updater (the per-node service behind `quorate update`): apt, dnf, zypper, or
+a program that the user supplies.
 
-Each one lists the available updates (`survey`), downloads exactly those versions (`fetch`), and installs them
-(`install`). None removes a package or replaces a configuration file that was changed locally. Every method raises
-`TaskFailed`.
+Each one lists the available updates (`survey`, which returns a `Survey`), downloads exactly those versions (`fetch`),
+and installs them (`install`). None removes a package or replaces a configuration file that was changed locally. Every
+method raises `TaskFailed`.
 """
 
 from __future__ import annotations
@@ -83,7 +84,7 @@ class UpdatePrograms:
         result = self.run(argv, no_timeout=no_timeout)
         if result.code not in success_codes:
             detail = f": {result.error_summary}" if result.error_summary else ""
-            raise TaskFailed(f"{failure_text} ({Path(argv[0]).name} ends with {result.code}{detail}); see {self.log}")
+            raise TaskFailed(f"{failure_text} ({Path(argv[0]).name} exited with {result.code}{detail}); see {self.log}")
         return result
 
     def run(self, argv: Sequence[str], *, no_timeout: bool = False) -> ProgramResult:
@@ -112,7 +113,7 @@ class UpdatePrograms:
             raise TaskFailed(f"{argv[0]} cannot be run: {error.strerror}") from None
         self._append_to_log(f"{timestamp()} {shlex.join(argv)}\n{output}{timestamp()} exit code {code}\n")
         if code is None:
-            raise TaskFailed(f"{Path(argv[0]).name} has not ended within {self._seconds:g} s; see {self.log}")
+            raise TaskFailed(f"{Path(argv[0]).name} did not exit within {self._seconds:g} s; see {self.log}")
         return ProgramResult(code=code, output=output)
 
     @staticmethod

@@ -1,8 +1,9 @@
-"""`quorate updater`: ask the cluster for this node's next update task, execute it, and report the result.
+"""`quorate updater`: ask the cluster for this node's next task in a rolling update, execute it, and report the result.
 
 The updater is a separate systemd unit, because it stops and starts the cluster's unit, and because it holds the reboot
-lock while `quorate reload` replaces all other processes. It uses the same socket as any command, so it works the same
-on a cluster node and on a remote node. The decisions are made in `core/update/updater`.
+lock (a logind inhibitor) while `quorate reload` replaces all other processes. It uses the same socket as any command,
+so it works the same on a cluster node and on a remote node. The decisions are made in `core/update/updater`. An
+`UpdateJob` is this node's saved progress, and a `Survey` is the list of available updates.
 
 Exit codes: 0 if it was asked to stop, 1 if its directory cannot be used, 78 for a configuration error.
 """
@@ -110,7 +111,7 @@ class Tasks:
             case Task.CONFIRM:
                 if job.kernel not in ("", reboots.running_kernel()):
                     raise TaskFailed(
-                        f"it has booted the kernel {reboots.running_kernel()}, not {job.kernel}; look at its boot loader"
+                        f"it has booted the kernel {reboots.running_kernel()}, not {job.kernel}; check its boot loader"
                     )
             case Task.JOIN:
                 programs.run_checked("the node cannot join the cluster", ["systemctl", "start", self._unit])
@@ -188,6 +189,7 @@ class UpdaterService:
         self._is_stopping = False
         self._may_have_attribute = True  # An earlier run may have set the node attribute.
         self._cluster_ready_at = clock.now()
+        # The change times of this program and of its configuration at startup.
         self._files = self._file_ctimes()
 
     def serve(self) -> bool:
@@ -340,8 +342,9 @@ class UpdaterService:
 
 
 def _find_local_node(config: str | None, key: str) -> LocalNode:
-    """Find this machine's name, unit and directories, as a cluster node or as a remote node. Raises PlaceError, SettingsError,
-    AuthKeyError."""
+    """Find this machine's name, unit and directories, as a cluster node or as a remote node. Raises PathError,
+    SettingsError, AuthKeyError.
+    """
     source = places.config_path(config)
     if not source.exists() and Path(key).exists():
         node = remote_key.parse(read_private(Path(key), say("keys.make-this-remote")), key).node

@@ -1,9 +1,11 @@
 """The iSCSI initiator of a volume export: access to a volume that the other storage controller owns.
 
-The owner "lends" the volume through a private target, and this controller "borrows" it by logging in.
+A volume export is the device between a volume and the iSCSI targets that clients use. The owner "lends" the volume
+through a private target, and this controller "borrows" it by logging in.
 
 The session gives up quickly. I/O that it cannot send returns to the export device, which queues it or sends it to the
-local volume. iscsid would log in again by itself, but the target name of a revoked lending no longer exists.
+local volume. iscsid would log in again by itself, but once the owner has stopped lending, that target name no longer
+exists.
 
 Clients may be waiting for a login, and each iscsiadm command is slow on a busy controller. So a node record is created
 before any client waits, and the file that iscsiadm writes serves as the template for the records needed later.

@@ -1,4 +1,8 @@
-"""The device-mapper device of a volume export, which decides where the clients' I/O goes.
+"""The device-mapper device of a volume export, which sits between a volume and its iSCSI targets and decides where the
+clients' I/O goes.
+
+Its table (`Table`) is one of four: REAL sends I/O to the local volume, REMOTE to the disk that the other storage
+controller provides, WAIT queues it, and FAIL fails it. The devices are named "front-...".
 
 It uses the `multipath` target in `bio` mode, which works on top of any block device. Without a path, it queues I/O
 (`queue_if_no_path`) or fails it. Tables are changed with --noflush, so that unfinished I/O is sent to the next table.
@@ -49,7 +53,7 @@ def kernel_name(system: System, name: str) -> str:
 def format_table(target: str | None, sectors: int, *, waits: bool) -> str:
     """Return the table of an export in dmsetup's syntax.
 
-    `target` is the backing device, or None for none. With `waits`, I/O is queued while there is no path.
+    `target` is the backing device, or None for none. With `queues_io`, I/O is queued while there is no path.
     """
     features = "3 queue_if_no_path queue_mode bio" if waits else "2 queue_mode bio"
     paths = f"1 1 round-robin 0 1 1 {target} 1" if target else "0 0"
@@ -102,7 +106,7 @@ class Device:
     def switch_table(self, table: Table, remote: str, may_proceed: Callable[[], bool]) -> bool:
         """Switch to another table, and return whether it was done.
 
-        `remote` is the disk that the peer lends (sdX). `may_proceed` is called last, just before the queued I/O is
+        `remote_disk` is the disk that the peer lends (sdX). `may_proceed` is called last, just before the queued I/O is
         released.
         """
         name, mapper = self._name, self._system.mapper

@@ -1,7 +1,7 @@
 """A minimal iSCSI discovery client, which lists the targets that a machine offers.
 
-It avoids starting a process, because clients are waiting while a volume export searches for the other controller's
-volume.
+It avoids starting a process, because iSCSI clients are waiting while this storage controller searches for the other
+controller's volume.
 
 Source: RFC 7143, 11.2 (the header), 11.12 and 11.13 (login), 11.10 and 11.11 (text), 4.3 (discovery).
 """
@@ -14,7 +14,7 @@ import struct
 
 LOGIN, TEXT, LOGIN_ANSWER, TEXT_ANSWER = 0x03, 0x04, 0x23, 0x24
 IMMEDIATE, LAST, NEXT_STAGE = 0x40, 0x80, 0x80
-SECURITY, OPERATIONAL, FULL = 0, 1, 3
+SECURITY, OPERATIONAL, FULL = 0, 1, 3  # The login stages.
 NO_TAG = 0xFFFFFFFF
 # Opcode, flags, data length, 8 opcode-specific bytes, and the initiator's and the target's tags. A request then has its
 # sequence number and that of the expected response; a response has its own sequence number.
@@ -32,7 +32,7 @@ class NoAnswer(Exception):
 def targets(address: str, port: int, initiator: str, reach_seconds: float, seconds: float) -> list[str]:
     """Return the names of the targets that a machine offers to `initiator`.
 
-    `reach_seconds` is the timeout for connecting, and `seconds` for each response. Raises OSError, NoAnswer.
+    `connect_seconds` is the timeout for connecting, and `response_seconds` for each response. Raises OSError, NoAnswer.
     """
     with socket.create_connection((address, port), reach_seconds) as connection:
         connection.settimeout(seconds)

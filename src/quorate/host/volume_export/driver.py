@@ -1,7 +1,9 @@
-"""Drive one volume export (a "front") inside the holder process.
+"""Drive the state machine of one volume export inside the holder process, which owns all exports of this node.
 
-The export's state machine gets the result of a kernel poll once a second. Each step runs in its own thread, so a kernel
-call that hangs delays only this export.
+A volume export (a "front") is the device between a volume and its iSCSI targets. The volume is either local, or
+borrowed over iSCSI from the other storage controller. The export's state machine gets the result of a kernel poll once
+a second. Each step (an operation on the kernel) runs in its own thread, so a kernel call that hangs delays only this
+export.
 """
 
 from __future__ import annotations
@@ -143,7 +145,7 @@ class ExportDriver:
         self._dispatch(msgspec.structs.replace(event, number=self._number))
 
     def on_poll_result(self, changes: int, flows: bool | None, client_lost: bool, borrower_silent: bool) -> None:
-        """Handle the result of a kernel poll. `changes` is the value that the counter had when the poll began."""
+        """Handle the result of a kernel poll. `step_counter` is the value that the counter had when the poll began."""
         path_works = flows if changes == self.changes and self._machine.step is None else None
         # An array that is starting or stopping does not respond for as long as its slowest disk takes.
         copies = self._kernel.copies() if self._machine.state is State.REAL else None
@@ -217,7 +219,7 @@ class ExportDriver:
             why = str(failure)
         # A bug in quorate. The state machine must still learn that its step has ended.
         except Exception as error:
-            why = f"an error of the program itself in {type(step).__name__}: {type(error).__name__}: {error}"
+            why = f"an internal error in {type(step).__name__}: {type(error).__name__}: {error}"
         try:
             facts = self._kernel.facts()
         except StepFailed as failure:

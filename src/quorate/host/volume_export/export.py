@@ -1,9 +1,9 @@
-"""The LIO (kernel iSCSI target) configuration of a volume export.
+"""The LIO (kernel iSCSI target) configuration of a volume export, which serves one volume from this storage controller.
 
-An export has one backstore object, a target for its clients, and a target that lends the volume to the peer controller.
-LIO opens a device exclusively, so the peer gets the same backstore as the clients. Each export has its own targets, so
-closing one affects nothing else. The name of a lending target is used only once, so that a controller that was frozen
-cannot log in again by itself.
+An export has one backstore object, a target for its clients, and a private target that "lends" the volume to the peer
+controller, so that the peer can pass its clients' I/O here. LIO opens a device exclusively, so the peer gets the same
+backstore as the clients. Each export has its own targets, so closing one affects nothing else. The name of a lending
+target is used only once, so that a controller that was frozen cannot log in again by itself.
 
 Source: the kernel's target/ in configfs.
 """
@@ -22,7 +22,7 @@ from .system import StepFailed, System
 ROOT = "/sys/kernel/config/target"
 MODULES = ("dm-multipath", "dm-round-robin", "target_core_mod", "target_core_iblock", "iscsi_target_mod")
 HBA = f"{ROOT}/core/iblock_0"
-OPTIMIZED, NON_OPTIMIZED = "0", "1"
+OPTIMIZED, NON_OPTIMIZED = "0", "1"  # ALUA access states.
 IMPLICIT = "1"
 NOTHING = "NULL"  # Writing this value clears a user name or password.
 CLOSING_SECONDS = 0.5  # Sessions with queued I/O close only once that I/O has failed.
@@ -173,7 +173,7 @@ class Export:
         if self._closing is not None:
             self._closing.join(DRAIN_SECONDS)
             if self._closing.is_alive():
-                raise StepFailed("the clients' former sessions do not end")
+                raise StepFailed("the clients' previous sessions do not close")
             self._closing = None
         self._system.write(f"{self._target}/tpgt_1/enable", "1")
 
@@ -220,7 +220,7 @@ class Export:
             disabling = self._disable(target)
             disabling.join(DRAIN_SECONDS)
             if disabling.is_alive():
-                raise StepFailed("requests of the other controller do not end")
+                raise StepFailed("requests of the other controller do not complete")
             self._remove_target(target)
 
     def optimized_node(self) -> str:
@@ -230,7 +230,7 @@ class Export:
         return optimized[0] if len(optimized) == 1 else ""
 
     def prefer(self, best: str) -> None:
-        """Mark the path through the node `best` as ALUA active/optimized, and all others as non-optimized."""
+        """Mark the path through the node `optimized` as ALUA active/optimized, and all others as non-optimized."""
         for node in self._volume.nodes:
             self._system.write(
                 f"{self._core}/alua/{node}/alua_access_state", OPTIMIZED if node == best else NON_OPTIMIZED

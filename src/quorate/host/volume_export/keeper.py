@@ -1,8 +1,9 @@
-"""The holder process of all volume exports ("fronts") of a node.
+"""The holder process of all volume exports of a node; messages call it the keeper. A volume export (a "front") is the
+device between a volume and its iSCSI targets.
 
-It answers their resource agents, polls the kernel once a second, and exits after the last export has stopped. Files
-beside its socket record which exports exist, and the kernel knows their state. So a holder that is started after
-another has died continues at once. Only root can use the socket.
+The holder answers the exports' resource agents, polls the kernel once a second, and exits after the last export has
+stopped. Files beside its socket record which exports exist, and the kernel knows their state. So a holder that is
+started after another has died continues at once. Only root can use the socket.
 
 Limits: 64 agents at a time, 256 KiB per request, and 15 s for a request to arrive.
 """
@@ -202,7 +203,7 @@ class ExportHolder:
                 invalid_name := next((file_name for file_name in volume.file_names if not is_name(file_name)), None)
             ) is not None:
                 raise StepFailed(
-                    f"{invalid_name!r} is no name that the kernel could give to a volume, a node or a target"
+                    f"{invalid_name!r} is not a name that the kernel accepts for a volume, a node or a target"
                 )
             monitor, kernel = (
                 ConnectionMonitor(self._probe, volume, request.node),
@@ -277,7 +278,9 @@ _OOM_SCORE = -900
 
 
 def start_keeper(foreground: bool) -> int:
-    """Start the keeper unless one is running, and return the exit code. Without `foreground`, return once it accepts requests."""
+    """Start the holder unless one is running, and return the exit code. Without `foreground`, return once it accepts
+    requests.
+    """
     directory = Path(os.environ.get("QUORATE_RUN") or RUN_DEFAULT) / "fronts"
     try:
         directories.own(directory, 0o700)
@@ -297,7 +300,7 @@ def start_keeper(foreground: bool) -> int:
         _run_guardian(directory, writer)
     os.close(writer)
     if os.read(reader, 1) != b"1":
-        raise click.ClickException("the keeper of the fronts has ended at once; the system's log says why")
+        raise click.ClickException("the keeper of the fronts exited immediately; see the system log")
     return 0
 
 
@@ -342,7 +345,7 @@ def _run_guardian(directory: Path, writer: int) -> None:
             if status == 0:
                 break
             syslog.syslog(
-                syslog.LOG_ERR, f"the keeper ended ({os.waitstatus_to_exitcode(status)}); it is started again"
+                syslog.LOG_ERR, f"the keeper exited ({os.waitstatus_to_exitcode(status)}); restarting it"
             )
             time.sleep(RESTART_SECONDS)
     finally:
@@ -355,7 +358,7 @@ def _holder_main(directory: Path, writer: int | None) -> None:
         _run_holder(directory, writer)
         code = 0
     except Exception as error:
-        syslog.syslog(syslog.LOG_ERR, f"an error of the program itself: {type(error).__name__}: {error}")
+        syslog.syslog(syslog.LOG_ERR, f"internal error: {type(error).__name__}: {error}")
     finally:
         os._exit(code)
 

@@ -1,4 +1,4 @@
-"""Direct ioctl calls to device-mapper, for volume exports.
+"""Direct ioctl calls to device-mapper, for volume exports (the devices behind this node's iSCSI targets).
 
 With `dmsetup` each call would start a process, and a controller takeover waits for a dozen of them. Operations that
 happen only once in an export's life still use `dmsetup`. Every function raises OSError.

@@ -1,7 +1,8 @@
-"""Execute the steps of one volume export on the kernel, and read the export's state back from it.
+"""Execute the steps of one volume export on the kernel, and read the export's state (`Facts`) back from it.
 
-The steps are chosen by the state machine in `core/volume_export`. They include setting the journal mode of the export's
-RAID set.
+A volume export is the device between a volume and its iSCSI targets. The controller that owns the volume "lends" it
+over iSCSI, and the other one "borrows" it. The steps are chosen by the state machine in `core/volume_export`. They
+include setting the journal mode of the export's RAID set.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ class Kernel(Protocol):
 
 
 class Operations:
-    """Implements `Kernel` with device-mapper, LIO, open-iscsi and md."""
+    """Implements `KernelOperations` with device-mapper, LIO, open-iscsi and md."""
 
     def __init__(self, system: System, volume: Volume, node: str) -> None:
         self._device = Device(system, volume.device, volume.logical_volume)

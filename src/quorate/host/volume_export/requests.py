@@ -1,6 +1,8 @@
-"""The protocol between the agent ocf:quorate:VolumeFront and the holder process of the volume exports.
+"""The protocol between the resource agent ocf:quorate:VolumeFront and the holder process, which owns this node's volume
+exports (the devices between volumes and their iSCSI targets).
 
-Each direction carries one line of JSON. This file also derives the device and iSCSI names of a volume.
+Each direction carries one line of JSON. This file also derives the device and iSCSI names of a volume. The controller
+that owns a volume "lends" it to its peer through a private target, and the peer "borrows" it.
 """
 
 from __future__ import annotations
@@ -33,8 +35,8 @@ class Volume(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     # empty, the cluster's settings supply them.
     portals: dict[str, tuple[str, ...]] = {}
     inner: dict[str, str] = {}
-    hold_limit_ms: int = HOLD_LIMIT_MS
-    client_silence_ms: int = SILENCE_MS
+    hold_limit_ms: int = HOLD_LIMIT_MS  # The longest time for which I/O may be queued.
+    client_silence_ms: int = SILENCE_MS  # A client that is silent for this long counts as lost.
 
     @property
     def name(self) -> str:
@@ -55,7 +57,7 @@ class Volume(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
         return strict_name(name) if self.strict_names else name
 
     def lending_of(self, node: str, once: str = "") -> str:
-        """Return the name of a target through which `node` lends the volume to its peer. `once` makes it unique;
+        """Return the name of a target through which `node` lends the volume to its peer. `suffix` makes it unique;
         without it, this is the prefix.
         """
         return f"{self.target}:lent-{self.name}.{node}.{once}"
@@ -93,7 +95,7 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
     node: str  # The cluster's name for the local node.
     volume: Volume
     environment: dict[str, str] = {}  # The CRM_meta_notify_* variables, with their prefix.
-    # `volume` has only its names. That is enough if the holder has this export; otherwise the reply is UNKNOWN.
+    # `volume` has only its names. That is enough if the holder has this export; otherwise the reply is UNKNOWN_EXPORT.
     is_known: bool = False
     access: Access | None = None  # None leaves the access unchanged.
 

@@ -1,5 +1,5 @@
-"""Access to kernel files and system commands for the operations of a volume export. Tests substitute another root and
-their own commands.
+"""Access to kernel files and system commands for the operations of a volume export (the device between a volume and its
+iSCSI targets). Tests substitute another root directory and their own commands.
 """
 
 from __future__ import annotations
@@ -44,10 +44,10 @@ class System:
         except FileNotFoundError:
             raise StepFailed(f"{command[0]} is not installed: install the package that holds it") from None
         except subprocess.TimeoutExpired:
-            raise StepFailed(f"`{' '.join(command[:3])}` has not ended in {seconds:.0f} s") from None
+            raise StepFailed(f"`{' '.join(command[:3])}` did not finish within {seconds:.0f} s") from None
         if result.returncode:
             message = " ".join((result.stderr or result.stdout).split())[-OUTPUT_CHARS_MAX:]
-            raise StepFailed(f"`{' '.join(command)}` ended with {result.returncode}: {message or 'no message'}")
+            raise StepFailed(f"`{' '.join(command)}` exited with {result.returncode}: {message or 'no message'}")
         return result.stdout
 
     def mapper(self, action: str, name: str, table: str = "") -> str:
@@ -112,7 +112,7 @@ class System:
         try:
             self.path(name).mkdir(parents=True, exist_ok=True)
         except OSError as error:
-            raise StepFailed(f"{name} cannot be made: {error.strerror}") from None
+            raise StepFailed(f"{name} cannot be created: {error.strerror}") from None
 
     def remove(self, name: str) -> None:
         """Remove a configfs object, with the files that the kernel has created in it. Do nothing if it does not exist."""

@@ -1,4 +1,5 @@
-"""The life cycle of the watchdog in the feeder process: arm it, set its timeout, feed it, hand it over, and disarm it.
+"""The life cycle of the watchdog in the feeder (the process that feeds it): arm it, set its timeout, feed it, hand it
+over, and disarm it.
 
 The timeout is derived from the node's promise, which is its commitment to the cluster to self-fence within a given
 time.
@@ -96,7 +97,7 @@ class ArmedWatchdog:
             self._log.write("warning", "watchdog-slower", fields)
 
     def tick(self, now: int, *, feeds: bool) -> None:
-        """Update the liveness timestamp, and feed the watchdog if `feeds` is true."""
+        """Update the liveness timestamp, and feed the watchdog if `should_feed` is true."""
         if self._watchdog is None:
             return
         self._stamp.stamp(now, ARMED)  # The watchdog is armed whether or not it is fed.

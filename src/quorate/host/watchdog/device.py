@@ -98,7 +98,7 @@ class KernelWatchdog:
             self._set_up(timeout_ms)
         except OSError as error:
             self.disarm()
-            raise WatchdogError(f"{path}: is no watchdog ({error.strerror}); name the device of one") from None
+            raise WatchdogError(f"{path}: is not a watchdog ({error.strerror}); name the device of one") from None
         except WatchdogError:
             self.disarm()
             raise
@@ -113,7 +113,7 @@ class KernelWatchdog:
             (actual_s,) = struct.unpack("i", fcntl.ioctl(self._descriptor, _SETTIMEOUT, struct.pack("i", requested_s)))
         except OSError as error:
             raise WatchdogError(
-                f"{self._path} ({self.name}): cannot wait {requested_s} s ({error.strerror}); write a time that its driver can under "
+                f"{self._path} ({self.name}): cannot wait {requested_s} s ({error.strerror}); set a timeout that its driver supports under "
                 "[watchdog] on all nodes (timeout_ms), or use softdog"
             ) from None
         self.timeout_ms = actual_s * 1000
@@ -222,14 +222,15 @@ def open_watchdog(path: Path, timeout_ms: int) -> Watchdog:
         return SimulatedWatchdog(path, timeout_ms)
     if not stat.S_ISCHR(kind):
         raise WatchdogError(
-            f"{path}: is no watchdog; `device` under [watchdog] names a character device as /dev/watchdog"
+            f"{path}: is not a watchdog; `device` under [watchdog] must name a character device such as /dev/watchdog"
         )
     return KernelWatchdog(path, timeout_ms, _driver_limits(status.st_rdev))
 
 
-# Handover from one feeder to the next. The open descriptor is passed over a socket, so the watchdog is never closed.
-# The new feeder listens; the old one sends the descriptor, and exits when the receipt is acknowledged. Without an
-# acknowledgement the old one keeps feeding, and both may then feed until the supervisor stops one of them.
+# Handover from one feeder (the process that feeds the watchdog) to the next. The open descriptor is passed over a
+# socket, so the watchdog is never closed. The new feeder listens; the old one sends the descriptor, and exits when the
+# receipt is acknowledged. Without an acknowledgement the old one keeps feeding, and both may then feed until the
+# supervisor (their parent process) stops one of them.
 
 
 ORPHANED = signal.SIGUSR1  # Tells a feeder that its supervisor has exited while services may still be running.

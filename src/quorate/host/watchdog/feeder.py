@@ -1,14 +1,15 @@
 """The feeder: the process that keeps this node's promise to self-fence, using a watchdog if there is one.
 
-The promise is the node's commitment to reset itself within a given time unless it is renewed. The feeder reads the
-manager's terms for the promise and the engine's renewals from shared memory, and does what `core/promises/feeding`
-decides. It also stops feeding when the process of a quorum disk is unhealthy (`core/arbitration/disk`). It has
-real-time priority and never accesses a disk.
+The promise is the node's commitment to reset itself within a given time unless it is renewed. The manager (the main
+cluster daemon) publishes the terms of the promise in shared memory, and the engine (the membership and messaging
+process) publishes the renewals. The feeder reads both, and does what `core/promises/feeding` decides. It also stops
+feeding when the process of a quorum disk is unhealthy (`core/arbitration/disk`). It has real-time priority and never
+accesses a disk.
 
 The watchdog is armed once the manager has published terms and every disk process has written its liveness timestamp,
-because a node that cannot even start runs no services. Only a clean shutdown (SIGTERM from the supervisor) disarms it.
-If the feeder is killed, the watchdog stays armed and resets the node. At a reload, the next feeder takes over the armed
-watchdog (`device.take_over`).
+because a node that cannot even start runs no services. Only a clean shutdown (SIGTERM from the supervisor, its parent
+process) disarms it. If the feeder is killed, the watchdog stays armed and resets the node. At a reload, the next feeder
+takes over the armed watchdog (`device.take_over`).
 
 If the watchdog should have reset the node and has not, as in a machine that was suspended, the feeder resets the node
 itself.
@@ -220,7 +221,7 @@ def watched_processes(node_config: settings.Settings, paths: places.Places) -> l
 
 
 def run(node_config: settings.Settings, waits: bool = False) -> int:
-    """Run the feeder. With `waits`, first wait for the running feeder to hand over its watchdog."""
+    """Run the feeder. With `wait_for_handover`, first wait for the running feeder to hand over its watchdog."""
     paths = places.places(node_config)
     log = Log(node_config.node, "watchdog", node_config.log_file)
     received: set[int] = set()

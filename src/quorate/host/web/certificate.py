@@ -92,8 +92,8 @@ def _usage(signs_others: bool) -> x509.KeyUsage:
 
 
 def is_due(certificate: str, now: int, *, left_days: int, names: Sequence[str] = (), authority: str = "") -> bool:
-    """Return whether a certificate must be replaced: it expires within `left_days`, has other names, or was signed by
-    another authority.
+    """Return whether a certificate must be replaced: it expires within `renew_within_days`, has other names, or was
+    signed by another authority.
     """
     try:
         parsed = x509.load_pem_x509_certificate(certificate.encode())

@@ -45,8 +45,8 @@ class _Connection(msgspec.Struct, eq=False):
 
 
 class LimitedListener(socket.socket):
-    """A listening socket that admits at most `connections_max` connections, and at most `each_max` anonymous ones from
-    one address.
+    """A listening socket that admits at most `connections_max` connections, and at most `per_address_max` anonymous
+    ones from one address.
 
     To admit one more, the network with the most anonymous connections loses its oldest idle one, or its oldest busy one
     if most of them have a request pending. So clients that stay silent or never start the TLS handshake cannot lock
@@ -113,7 +113,7 @@ class LimitedListener(socket.socket):
             entry.client = client
 
     def close_silent(self) -> None:
-        """Close the connections that have sent no request within `SILENT_NS`."""
+        """Close the connections that have sent no request within `SILENCE_TIMEOUT_NS`."""
         cutoff = clock.now() - SILENT_NS
         for address, entry in list(self._connections.items()):
             if not entry.has_sent_request and entry.since < cutoff:
@@ -137,7 +137,7 @@ class LimitedListener(socket.socket):
 
 
 def bind(address: str, port: int, connections_max: int = 0, per_address_max: int = 0) -> LimitedListener:
-    """Return a `LimitedListener` on a new socket, with the limits described in `let_in`. Raises `OSError`."""
+    """Return a `LimitedListener` on a new socket, with the limits described in `limit_listener`. Raises `OSError`."""
     return let_in(bound(address, port), connections_max, per_address_max)
 
 

@@ -1,4 +1,6 @@
-"""Apply the authorization table to the routes of an HTTP server."""
+"""Apply the authorization table, which says what each role may request from each of a node's listeners, to the routes
+of an HTTP server.
+"""
 
 from __future__ import annotations
 

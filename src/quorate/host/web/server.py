@@ -197,7 +197,7 @@ class Server(uvicorn.Server):
         except OSError:
             return  # The file is being replaced.
         except tls.TlsError as error:
-            self._report_error(f"{error}; until then the former certificate is presented")
+            self._report_error(f"{error}; until then the previous certificate is used")
 
     @contextlib.contextmanager
     def capture_signals(self) -> Iterator[None]:

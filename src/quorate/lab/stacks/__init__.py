@@ -1,4 +1,6 @@
-"""The cluster stacks that can run on a lab's nodes: quorate with its built-in heartbeat engine, or with Corosync."""
+"""The cluster stacks (the cluster software under test) that can run on a lab's nodes: quorate with its built-in
+heartbeat engine, or with Corosync.
+"""
 
 from .configuration import FLOATING, Configuration, web_server_files
 from .quorate import QuorateCorosyncStack, QuorateStack

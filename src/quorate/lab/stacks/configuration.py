@@ -101,12 +101,14 @@ def first_configuration(nodes: Sequence[str]) -> str:
 
 
 def address() -> str:
+    """Return the primitive of the virtual IP."""
     return primitive(
         "address", "ocf:heartbeat:IPaddr2", {"ip": FLOATING, "cidr_netmask": "24"}, [("monitor", "10s", "20s")]
     )
 
 
 def server() -> str:
+    """Return the primitive of the nginx web server."""
     return primitive(
         "server",
         "ocf:heartbeat:nginx",
@@ -128,6 +130,7 @@ def plain_server() -> str:
 
 
 def properties(nodes: Sequence[str]) -> dict[str, str]:
+    """Return the cluster properties for a cluster of these nodes."""
     return {
         "stonith-enabled": "true",
         "stonith-action": "off",
@@ -160,6 +163,7 @@ def address_on_servers(nodes: Sequence[str]) -> Configuration:
 
 
 def dummies(nodes: Sequence[str], count: int, interval: str = "10s") -> Configuration:
+    """Return a configuration with `count` Dummy resources and power fencing."""
     resources = [
         primitive(f"d{n}", "ocf:heartbeat:Dummy", None, [("monitor", interval, "20s")]) for n in range(1, count + 1)
     ]

@@ -1,4 +1,6 @@
-"""Runs quorate on a lab's nodes, from the installation that is running now, with the built-in engine or with Corosync."""
+"""Runs quorate on the nodes of a lab (a test cluster in Linux namespaces), from the installation that is running now.
+The messaging layer (engine) is either the built-in one or Corosync.
+"""
 
 from __future__ import annotations
 

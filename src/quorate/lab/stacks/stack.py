@@ -1,5 +1,5 @@
-"""The interface that demonstrations, tests and benchmarks use to control any cluster stack in a lab, with helpers that
-poll its status.
+"""The interface that demonstrations, tests and benchmarks use to control any cluster stack (the cluster software under
+test) in a lab, with helpers that poll its status. A lab is a test cluster in Linux namespaces.
 """
 
 from __future__ import annotations
@@ -65,6 +65,7 @@ class Stack(ABC):
         return ElementTree.fromstring(result.stdout)
 
     def online(self, lab: Laboratory, node: str) -> set[str]:
+        """Return the nodes that are online, as `node` sees it."""
         return self._online(self.status(lab, node))
 
     @staticmethod

@@ -1,4 +1,9 @@
-"""The types of the authorization table. What the table does not grant is denied."""
+"""The types of the authorization table, which every server of quorate consults. What the table does not grant is
+denied.
+
+A `Listener` is one socket. It has a `Rule` for each request, which names the roles that may send it, and a `Limit` for
+each resource that its users can hold.
+"""
 
 from __future__ import annotations
 
@@ -25,6 +30,7 @@ class Share(enum.Enum):
 
     READABLE = "what the lists let them read"
     WRITABLE = "what the lists let them write"
+    # A claim is a named lock in the cluster's key-value store.
     OWN = "only for a command that already runs under their claim"
     ALL = "yes"
     NOTHING = "no"
@@ -33,7 +39,7 @@ class Share(enum.Enum):
 class Rule(msgspec.Struct, frozen=True):
     """The roles that may send one type of request."""
 
-    what: str  # A description of the request.
+    what: str
     roles: frozenset[Role]
     share: Share = Share.NOTHING  # Applied by the server after `roles` has admitted the request.
 
@@ -46,7 +52,7 @@ class Limit(msgspec.Struct, frozen=True, kw_only=True):
     others: int = 0  # The limit for all such users together.
 
     def has_room(self, own: int, total: int) -> bool:
-        """Return whether a user other than root, who holds `own` of `total`, may take one more."""
+        """Return whether a user other than root, who holds `held` of `total`, may take one more."""
         return own < self.each and total < self.others
 
 

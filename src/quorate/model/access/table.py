@@ -1,15 +1,19 @@
 """The authorization table: every socket on which quorate listens, who may send which request there, and the limits for
 each user.
 
-A request that is missing here is denied, also to root. tests/unit/repository/test_access_table.py fails when a
-request type or a listening socket is missing. Requests are listed by name, so that a small process can consult the
-table without loading every protocol.
+The main servers on a node are the manager (the cluster daemon), the engine (membership and messaging), the store (a
+replicated key-value store with leases and named locks, called claims), the peer RPC service and the web console.
+
+A request that is missing here is denied, also to root. tests/unit/repository/test_access_table.py fails when a request
+type or a listening socket is missing. Requests are listed by class name, so that a small process can consult the table
+without loading every protocol.
 """
 
 from __future__ import annotations
 
 from .rules import Limit, Listener, Role, Rule, Share
 
+# The names of the limits, as docs/access.md shows them.
 CONNECTIONS, LEASES, WATCHES, CLAIMS = "connections", "leases", "watches", "claims"
 CHANGES, OPEN_CHANGES = "changes a second", "changes at once"
 KEYS, BYTES = "keys", "bytes of keys and values"
@@ -24,7 +28,7 @@ _EVERYBODY = frozenset(Role)
 
 
 def _restricted_rule(description: str, share: Share) -> Rule:
-    """Return the rule for a request that restricted members may use to the extent of `share`."""
+    """Return the rule for a request that restricted members may use to the extent of `access`."""
     return Rule(description, _GROUP, share)
 
 
@@ -70,8 +74,8 @@ MANAGER = Listener(
     },
 )
 
-# Except for connections, root's limits are those of the whole node. Except for changes, `others` includes what root
-# holds.
+# Root's limits are those of the whole node, except for connections. `others` includes what root holds, except for
+# changes.
 STORE = Listener(
     title="The store",
     address="`store.sock`",

@@ -45,9 +45,9 @@ class Parameter(msgspec.Struct, frozen=True, kw_only=True):
     private: bool = False
     deprecated: bool = False
     obsoletes: str | None = None
-    values: tuple[str, ...] = ()
-    short: str = ""
-    long: str = ""
+    values: tuple[str, ...] = ()  # The choices of a parameter of the type select.
+    short: str = ""  # The short description.
+    long: str = ""  # The long description.
 
 
 class AgentAction(msgspec.Struct, frozen=True, kw_only=True):
@@ -69,8 +69,8 @@ class Metadata(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     version: str = ""  # The agent's own version.
     ocf_version: str = "1.0"  # The version of the OCF API that it follows.
-    short: str = ""
-    long: str = ""
+    short: str = ""  # The short description.
+    long: str = ""  # The long description.
     parameters: tuple[Parameter, ...] = ()
     actions: tuple[AgentAction, ...] = ()
 

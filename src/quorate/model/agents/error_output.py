@@ -1,9 +1,10 @@
-"""Formats the error output of agents for logs and failure reasons: finds the likely cause and shortens the text.
+"""Formats what a resource or fence agent wrote to standard error and to its log: as log lines, and as a short failure
+reason for the status display.
 
-This module formats what an agent wrote to standard error and to its log: as log lines, and as a short reason for the
-status display. It decides which lines can be the cause of a failure, how much of them is shown, and how they are made
-safe for a terminal. Source: the output of `ocf-shellfuncs` of resource-agents and of the library of fence-agents (both
-4.12).
+It decides which lines can be the cause of a failure, how much of them is shown, and how they are made safe for a
+terminal. A reason is either plain text or a localized message (`Said`).
+
+Source: the output of `ocf-shellfuncs` of resource-agents and of the library of fence-agents (both 4.12).
 """
 
 from __future__ import annotations

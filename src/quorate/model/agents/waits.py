@@ -1,7 +1,7 @@
-"""The facts about what the processes of a slow operation were doing.
+"""The facts about what the processes of a slow resource operation were doing.
 
-`host/slowness` collects them by sampling the processes several times within a short window, and `core/slowness`
-interprets them.
+`host/slowness` collects them by sampling the processes several times within a short window, and `core/slowness` turns
+them into an explanation for the user.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ class Socket(msgspec.Struct, frozen=True, omit_defaults=True):
     kind: str  # tcp, udp, icmp, raw, unix or other.
     state: str = ""  # open, connecting, listening or closing; "" if it has no state.
     peer: str = ""  # An address and port, or a path.
-    repeats: int = 0  # The number of retransmissions.
+    repeats: int = 0
     unsent: int = 0  # The bytes that the peer has not acknowledged.
     ends: tuple[int, ...] = ()  # The PIDs of the local processes at the other end.
 
@@ -57,8 +57,8 @@ class ProcessSample(msgspec.Struct, frozen=True, omit_defaults=True):
     part: Literal["operation", "service", "other"] = "operation"
     call: str = ""  # The system call that it was in all the time; "" if it was in several or in none.
     functions: tuple[str, ...] = ()  # The kernel functions in which it waited, innermost first.
-    # The file that the call works on. For a disk wait, this and `place` are set only if the file system was the same in
-    # every sample.
+    # The file that the call works on. For a disk wait, this and `file_system` are set only if the file system was the
+    # same in every sample.
     file: str = ""
     place: FilePlace | None = None  # The file system of `file`.
     sockets: tuple[Socket, ...] = ()

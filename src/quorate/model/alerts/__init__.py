@@ -94,7 +94,7 @@ class Alert(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def read_alerts(cib: Cib, wall: int) -> tuple[Alert, ...]:
-    """Return the enabled alerts in document order. Rules are evaluated at the wall-clock time `wall`, in seconds."""
+    """Return the enabled alerts in document order. Rules are evaluated at the wall-clock time `wall_seconds`."""
     section = cib.configuration.find("alerts")
     if section is None:
         return ()
@@ -215,7 +215,7 @@ class TakeoverQuestion(msgspec.Struct, frozen=True, kw_only=True):
     target: str
     boot_id: str
     until: int = 0  # The wall-clock second at which they fail over without an answer; 0 for never.
-    loss: int = 0  # Identifies which loss of this node is meant.
+    loss: int = 0  # Identifies which loss of this node is meant, because a node can be lost several times.
 
     @property
     def id(self) -> str:
@@ -231,10 +231,10 @@ class AlertEvent(msgspec.Struct, frozen=True, kw_only=True):
     at: int  # CLOCK_BOOTTIME, in ns.
     wall: int  # Wall-clock time, in seconds.
     values: dict[str, str]  # The CRM_alert_* variables by their plain names (node, desc, task, ...).
-    # With `fields`, the report from which the driver builds the description if `values` has none.
+    # The code of a log message. If `values` has no description, the host builds one from this code and `fields`.
     code: str = ""
     fields: dict[str, str] = {}
-    wall_us: int = 0  # The exact wall-clock time, set by the driver when it stores the event; 0 until then.
+    wall_us: int = 0  # The exact wall-clock time, set by the host when it stores the event; 0 until then.
     question: TakeoverQuestion | None = None
 
 
@@ -242,7 +242,7 @@ class Queued(msgspec.Struct, frozen=True, kw_only=True, tag="queued"):
     """A journal record: an event was queued for delivery."""
 
     event: AlertEvent
-    lanes: tuple[tuple[str, str], ...]  # The destinations, as (alert ID, recipient ID).
+    lanes: tuple[tuple[str, str], ...]  # As (alert ID, recipient ID).
 
 
 class AlertDone(msgspec.Struct, frozen=True, kw_only=True, tag="done"):
@@ -258,7 +258,7 @@ class LastReported(msgspec.Struct, frozen=True, kw_only=True, tag="told"):
 
     subject: str
     state: str
-    wall: int
+    wall: int  # Wall-clock time, in seconds.
 
 
 class QuestionAsked(msgspec.Struct, frozen=True, kw_only=True, tag="asked"):
@@ -267,7 +267,7 @@ class QuestionAsked(msgspec.Struct, frozen=True, kw_only=True, tag="asked"):
     question: TakeoverQuestion
     alert: str
     number: int  # The index of the recipient, from 0; -1 if the question is closed.
-    wall: int
+    wall: int  # Wall-clock time, in seconds.
 
 
 class JournalSnapshot(msgspec.Struct, frozen=True, kw_only=True, tag="whole"):
@@ -275,7 +275,7 @@ class JournalSnapshot(msgspec.Struct, frozen=True, kw_only=True, tag="whole"):
 
     boot_id: str
     sequence: int
-    wall: int
+    wall: int  # Wall-clock time, in seconds.
     told: dict[str, str]  # The last reported state of each subject.
     queued: tuple[Queued, ...]
     asked: tuple[QuestionAsked, ...]

@@ -39,9 +39,9 @@ class SignedAnswer(msgspec.Struct, frozen=True, array_like=True):
     """The payload of an answer token."""
 
     cluster: str
-    target: str
+    target: str  # The lost node.
     boot_id: str
-    word: str  # The decision: "now" or "no".
+    word: str  # "now" or "no".
     by: str  # The recipient's value, such as an address.
     until: int  # The expiry, in wall-clock seconds.
     loss: int = 0  # Identifies which loss of the node is meant.

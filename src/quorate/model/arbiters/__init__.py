@@ -368,8 +368,8 @@ class Question(msgspec.Struct, frozen=True, kw_only=True):
     lineage.
     """
 
-    arbiter: str
-    key: int
+    arbiter: str  # The name of the arbiter.
+    key: int  # Identifies the request; the answer repeats it.
     operation: Operation
     cluster: str
     holder: str  # The node that asks on behalf of its partition.
@@ -378,8 +378,8 @@ class Question(msgspec.Struct, frozen=True, kw_only=True):
     lease_ms: int
     token: int = 0  # The fencing token of the grant that is renewed or released.
     members: tuple[str, ...] = ()  # The nodes of the partition, for display.
-    # The arbiter itself, if a settings change has given its name to another one; the host may still know the previous
-    # one.
+    # The arbiter's own settings. They are set if a settings change has given its name to another arbiter, because the
+    # host may still know the previous one under that name.
     party: Arbiter | None = None
 
 
@@ -389,7 +389,7 @@ class Verdict(enum.Enum):
     GRANTED = "granted"  # Vote: the requester has the grant, for `lease_ms` from the time of its request.
     HELD = "held"  # Vote: another node holds the grant.
     STALE = "stale"  # Vote: a node with a newer configuration has been recorded.
-    FREE = "free"  # Vote, in reply to LOOK and RELEASE: no node holds the grant.
+    FREE = "free"  # Vote, in reply to QUERY and RELEASE: no node holds the grant.
     CLEAR = "clear"  # Veto: no objection.
     OBJECTS = "objects"  # Veto: an objection.
     SILENT = "silent"  # No answer in time, or none that can be trusted.
@@ -401,7 +401,7 @@ class ArbiterAnswer(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     arbiter: str
-    key: int
+    key: int  # The key of the request.
     verdict: Verdict
     token: int = 0  # The fencing token of the grant. It grows with each new holder, and is never reused.
     holder: str = ""

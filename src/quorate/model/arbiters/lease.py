@@ -1,5 +1,5 @@
-"""Lease arithmetic: how long a grant is valid, and whether renewals, timeouts and resource stops fit into it. All
-functions are pure.
+"""Lease arithmetic for arbiters (external tie-breakers that grant a lease to one holder at a time).
+These pure functions compute how long a grant is valid, and whether renewals, timeouts and resource stops fit in it.
 
 The holder counts from the time of its request, by its own BOOTTIME clock, which may be slower than the granter's by
 `drift_ppm`. The granter counts from the time of its decision, which is later. So a holder that has stopped within
@@ -15,7 +15,7 @@ import msgspec
 
 from quorate.model.sentences import Sentence, say
 
-PPM = 1_000_000
+PPM = 1_000_000  # Parts per million, the unit of clock drift.
 
 
 class LeasePlan(msgspec.Struct, frozen=True, kw_only=True):
@@ -23,7 +23,7 @@ class LeasePlan(msgspec.Struct, frozen=True, kw_only=True):
 
     lease_ms: int  # The lease that is requested.
     interval_ms: int  # The time between two renewals.
-    timeout_ms: int  # An answer that takes longer counts as none.
+    timeout_ms: int  # A renewal that is not answered within this time counts as failed.
     stop_ms: int  # The longest time to stop, in sequence, everything that depends on the lease.
     # The time from giving up until the first stop begins (a monitor's interval and run, and a scheduler run).
     notice_ms: int = 0

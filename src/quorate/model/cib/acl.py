@@ -25,7 +25,7 @@ from . import paths
 from .document import Cib, CibError, Element, attributes_of, parse_fragment
 from .options import options_at
 
-CODE = "acl-denied"
+CODE = "acl-denied"  # The diagnostic code of a change that the ACLs refuse.
 UNRESTRICTED = frozenset({"root", "hacluster"})
 
 
@@ -46,8 +46,8 @@ class AclRule(msgspec.Struct, frozen=True, kw_only=True):
 
     kind: Access
     xpath: str | None = None
-    reference: str | None = None
-    tag: str | None = None
+    reference: str | None = None  # The ID of the element that the permission applies to.
+    tag: str | None = None  # The element name that the permission applies to (`object-type`).
     attribute: str | None = None
 
 
@@ -57,7 +57,8 @@ _KINDS = {"read": Access.READ, "write": Access.WRITE, "deny": Access.DENY}
 class Permissions:
     """ACL rules, evaluated against the current state of one document. The result is kept even if the document changes.
 
-    `is_impostor` identifies elements to which a grant by ID alone does not extend (see `acl_changes`).
+    `is_impostor` returns true for a new element that merely reuses an ID that a rule names. A grant by ID alone does
+    not extend to such an element (see `acl_changes`).
     """
 
     __slots__ = ("attributes", "elements")
@@ -186,10 +187,10 @@ def _targets(cib: Cib, rule: AclRule) -> Iterable[Element] | None:
     return [] if rule.tag is None else list(cib.root.iter(rule.tag))
 
 
-# The XPaths of ACLs. Every node evaluates them for each request and each change of a restricted user, so only a subset
-# is supported. Their run time must be at most linear in the size of the document. A time limit is no alternative,
-# because every node must reach the same result. The subset is the quick searches of `paths`, whose tests may also use
-# `not`, `!=`, `contains` and `starts-with`, and unions (`|`) of up to BRANCHES_MAX of them.
+# The XPaths of ACLs. Every node evaluates them for each request and each change of a restricted user, so their run time
+# must be at most linear in the size of the document. A time limit is no alternative, because every node must reach the
+# same result. So only a subset is supported: what `paths.quick_search` can evaluate, with predicates that may also use
+# `not`, `!=`, `contains` and `starts-with`, and unions (`|`) of up to BRANCHES_MAX such searches.
 
 BRANCHES_MAX = 8
 PERMISSIONS = ("acl_permission", "read", "write", "deny")
@@ -339,6 +340,7 @@ class _Removals:
     __slots__ = ("_out",)
 
     def __init__(self) -> None:
+        # Each entry is (element, parent, next sibling, attributes). The parent is None if only attributes were removed.
         self._out: list[tuple[Element, Element | None, Element | None, list[tuple[str, str]]]] = []
 
     def apply_steps(self, root: Element, steps: list[tuple[Element, list[str] | None]]) -> Element:

@@ -35,7 +35,7 @@ class ChangeChecker:
     """Checks one change. Create it before the change, call `violations` once afterwards, and undo the change if there
     are any.
 
-    `within` gives permissions to use instead of those in the ACLs.
+    If `rules_override` is given, those rules apply instead of the user's permissions in the ACLs.
     """
 
     __slots__ = ("_before", "_may_write_acls", "_groups", "_rules", "_enable_acl_before", "_user", "_within")

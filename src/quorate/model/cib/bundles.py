@@ -19,14 +19,15 @@ NODE = (
     # The meta attribute that names the guest node, in the actions of a container and its connection.
     "bundle_node"
 )
-# A root attribute, for the scheduler only: the members whose release runs nothing inside bundles.
+# An attribute of the CIB's root that only the scheduler sees. It lists the members that run an older release, which
+# cannot run resources inside bundles.
 RESTING = "bundles-rest"
 
 KEYS = "/run/quorate-bundles"  # On the container's host: one key file for each guest node.
 # On the container's host: one directory for each guest node, which is its /var/log.
 LOGS = "/var/log/quorate/bundles"
 KEY_INSIDE = "/run/quorate-bundle.key"
-# Tells `quorate remote` that it runs in such a container, and where its key is.
+# The environment variable that tells `quorate remote` that it runs in a bundle's container, and where its key is.
 VARIABLE = "QUORATE_BUNDLE_KEY"
 COMMAND = "/usr/sbin/quorate remote"
 

@@ -1,5 +1,8 @@
-"""Clear history from the status section: for cleanup and refresh, and when the scheduler removes what is no longer
-configured.
+"""Clear operation history and fail counts from the CIB's status section.
+
+This implements resource cleanup and refresh, and the scheduler's removal of history for what is no longer configured. A
+`HistoryCleared` log entry describes what to clear: it has filters for the node, the resource, the operation and the
+interval.
 
 Source: crm_resource(8), "--cleanup" and "--refresh"; the status sections of Pacemaker 2.1.5 clusters.
 """
@@ -16,12 +19,12 @@ from .status_marks import is_sought
 
 
 def clear_history(cib: Cib, cleared: HistoryCleared) -> bool:
-    """Clear operations and failures, and return whether anything changed. What is then unknown gets probed, even if no
-    longer configured.
+    """Clear operations and failures, and return whether anything changed.
 
-    With `failures_only`, the recorded failure is removed, and a resource whose last operation failed loses its whole
-    history. Otherwise the resource's whole history is removed, or with `operation` the records of that operation.
-    Pending operations stay, because they are known (a deleted resource leaves nothing). A filter that is None matches
+    A resource whose state is then unknown gets probed, even if it is no longer configured. With `failures_only`, the
+    recorded failure is removed, and a resource whose last operation failed loses its whole history. Otherwise the
+    resource's whole history is removed, or with `operation` the records of that operation. Pending operations stay,
+    because they are known to be running (but a deleted resource leaves nothing). A filter that is None matches
     everything. Without `history`, only the fail counts and their recorded failures are removed.
     """
     changed = False

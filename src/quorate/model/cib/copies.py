@@ -19,7 +19,8 @@ from .holdings import ACTIVE_CODES, RC_NOT_RUNNING, number_in
 from .status import COMPLETE, PENDING, find_history, transition_target
 
 _PREFIX = "#found-twice-"
-# Keeps the time in a range that any clock can show. Anyone who can set attributes may have written the value.
+# Limits a stored timestamp to a range that can be shown as a date. Anyone who can set attributes may have written the
+# value.
 _TIME_DIGITS_MAX = 11
 _MULTI_INSTANCE_TAGS = frozenset({"clone", "master", "bundle"})
 

@@ -1,14 +1,14 @@
 """Build the time-based location constraint that moves a resource to another node and back.
 
-A drill (a planned failover test) writes this constraint before anything moves. The resource prefers the other node
-until the turning time, then its home node until the end time, and then no node. Whichever node is the DC executes this.
-So the resource returns home whatever happens to the node that started the drill, and nothing has to be undone. The
-constraint has the same ID as one from `crm resource move`, so `crm resource clear` removes it at any time, and a
-resource has only one.
+A drill (a planned failover test) writes this constraint before anything moves. The resource prefers the target node
+until a return time, then its original ("home") node until an end time, and then no node. Whichever node is the DC
+enforces the constraint. So the resource returns home whatever happens to the node that started the drill, and nothing
+has to be undone. The constraint has the same ID as one from `crm resource move`, so `crm resource clear` removes it at
+any time, and a resource has only one.
 
-If the drill cuts the home node's power, nothing may move before that, and the resource must go to the other node
+If the drill cuts the home node's power, nothing may move before that, and the resource must go to the target node
 however quickly the home node reboots. So both nodes get the same score, but the home node only while it has a marker
-attribute, which it loses with its power.
+attribute, which it loses when it is powered off.
 
 A rolling update of the nodes can move services in the same way, so that they return home even if the node that leads
 the update is lost.
@@ -29,11 +29,11 @@ EQUAL_SCORE = "500000"
 def detour(
     resource: str, home: str, target: str | None, *, turn: int, end: int, promoted: bool = False, mark: str = ""
 ) -> bytes:
-    """Return the constraint that moves a resource to `target` until `turn`, and then to `home` until `end`.
+    """Return the constraint that moves a resource to `target` until `return_at`, and then to `home` until `end`.
 
-    `turn` and `end` are wall-clock seconds. If `target` is None, there is only the move home. With `promoted`, the
-    constraint applies to the promoted instance of a clone. With `mark`, the resource leaves only when its home node has
-    lost the attribute of that name.
+    `return_at` and `end` are wall-clock seconds. If `target` is None, there is only the move home. With `promoted`, the
+    constraint applies to the promoted instance of a clone. With `marker_attribute`, the resource leaves only when its
+    home node has lost the attribute of that name.
     """
     location = etree.Element(
         "rsc_location", id=f"{PREFERENCE}{resource}", rsc=resource, role="Promoted" if promoted else "Started"

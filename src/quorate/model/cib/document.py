@@ -42,7 +42,7 @@ REFERENCE_ATTRIBUTES = ("rsc", "with-rsc", "first", "then", "template", "id-ref"
 # Omitted from the digest of patch sets, because they record who wrote the document and not its content.
 _VOLATILE = (b"crm-debug-origin", b"cib-last-written", b"update-origin", b"update-client", b"update-user")
 
-_documents = itertools.count(1)
+_documents = itertools.count(1)  # A document's number is the upper part of its `configuration_changes`.
 
 _id_path = cast("Callable[..., list[Element]]", etree.XPath("//*[@id=$id]", smart_strings=False))
 _text_path = cast("Callable[..., list[etree._ElementUnicodeResult]]", etree.XPath("//text()"))
@@ -80,7 +80,7 @@ def _error(
     return CibError(Diagnostic(code=code, what=message, remedy=remedy, place=location, exit_code=ExitCode.CONFIG))
 
 
-_PARSERS = tuple(
+_PARSERS = tuple(  # The strict parser and the recovering one, indexed by `recover`.
     etree.XMLParser(
         resolve_entities=False,
         no_network=True,
@@ -444,6 +444,7 @@ def identity(element: Element) -> tuple[str | None, list[str]]:
     return element.get("id"), [value for name in REFERENCE_ATTRIBUTES if (value := element.get(name)) is not None]
 
 
+# In these elements, `id` refers to another element instead of defining an ID.
 _REFERRING_BY_ID = frozenset({"obj_ref", "resource_ref", "role", "role_ref"})
 
 

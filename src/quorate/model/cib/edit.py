@@ -84,6 +84,7 @@ class Edit:
         self.cib = cib
         self._attributes_max = attributes_max
         self.modified: dict[Element, list[tuple[str, str]]] = {}  # The attributes that each element had before.
+        # The new elements. This and the next dictionary are ordered sets.
         self.inserted: dict[Element, None] = {}
         self.moved: dict[Element, None] = {}
         # The path, the position (for a comment), and the removed element.

@@ -4,7 +4,7 @@
 load. So old and new spellings are both accepted (master and clone, Master and Promoted, acl_user and acl_target). Free
 content (the status section) is not described.
 
-Source: Pacemaker Explained and the schemas of Pacemaker 1.0 to 4.0, whose verdicts on the scheduler corpus are compared
+Source: Pacemaker Explained and the schemas of Pacemaker 1.0 to 4.0, whose results on the scheduler corpus are compared
 in tests/property/test_cib_schema.py.
 """
 
@@ -122,6 +122,9 @@ def _check_location(element: Element) -> Sentence | None:
 
 
 def _pair_or_sets(first: str, second: str) -> Check:
+    """Return a check that a constraint names either both resources (the attributes `first` and `second`) or resource
+    sets.
+    """
     def check(element: Element) -> Sentence | None:
         both = element.get(first) is not None and element.get(second) is not None
         neither = element.get(first) is None and element.get(second) is None
@@ -169,6 +172,7 @@ def _check_only_reference(element: Element, allowed: tuple[str, ...]) -> Sentenc
 
 
 def _id_or_reference(*needed: str) -> Check:
+    """Return a check that an element either is a bare `id-ref`, or has an ID and the required attributes."""
     def check(element: Element) -> Sentence | None:
         if element.get("id-ref") is not None:
             return _check_only_reference(element, needed)

@@ -1,10 +1,11 @@
 """Keep a node's operation history across `quorate reload`, which replaces the cluster software while the services keep
 running.
 
-A private node attribute marks the node during the reload. The next manager continues with what the previous one ran, so
-the node's history stays valid, with two exceptions. No service is monitored until its monitor is requested again. And a
-resource whose state is unclear from the history is probed, as after any start of a manager. So is a resource that the
-node itself remembers differently, because the node may have stopped or started it while it was cut off.
+A private node attribute marks the node during the reload. The new manager (quorate's main daemon on the node) takes
+over what the previous one ran, so the node's history stays valid, with two exceptions. First, no service is monitored
+until its monitor is requested again. Second, a resource is probed, as after any start of a manager, if its state is
+ambiguous in the history or if the node itself remembers another state: the node may have stopped or started the
+resource while it was cut off.
 """
 
 from __future__ import annotations
@@ -36,11 +37,11 @@ def is_replaced(cib: Cib, node: str) -> bool:
 
 
 def hand_over(cib: Cib, node: str, active: Collection[str], *, arrivals: bool = True) -> None:
-    """Update a node's history when its next manager has joined, in the same boot.
+    """Update a node's history when its new manager has joined, in the same boot.
 
     `active` lists the resources that may run there, according to what the previous manager left behind. With
-    `arrivals`, a resource that arrived by live migration also counts as clear; members of an earlier release probe for
-    it instead.
+    `trust_migrations`, the state of a resource that arrived by live migration also counts as unambiguous; members of an
+    earlier release probe for it instead.
     """
     suffixes = ("_last_0", "_migrate_from_0") if arrivals else ("_last_0",)
     unambiguous = [history for history in _histories(cib, node) if _is_clear(history, suffixes)]

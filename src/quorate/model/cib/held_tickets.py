@@ -32,7 +32,7 @@ def hold_tickets(cib: Cib, node: str, boot_id: str) -> None:
         return
     if node not in holding:
         keep_only(cib, node, ())
-        mark_holding(cib, node, boot_id)  # Only then is its state read back from the disk.
+        mark_holding(cib, node, boot_id)  # A node's state is read back from disk only if it has this mark.
     tickets = etree.Element("tickets")
     tickets.extend(copy.deepcopy(state) for state in granted)
     status.set_attribute(cib, node, ATTRIBUTE, etree.tostring(tickets, encoding="unicode"))

@@ -1,11 +1,12 @@
 """Determine from a node's operation history which resources may be running there: active, pending or unknown.
 
 This module decides whether a resource is certainly inactive, from the newest record of its history alone, and whether
-there has ever been a reason to think that it is active. `core/replication/apply` and `core/scheduler` draw the
-consequences.
+there has ever been a reason to think that it is active. `core/replication/apply` and `core/scheduler` act on the
+results.
 
 A *holder* is a node that has left the cluster while resources may still run on it. A resource is *sought* on a node if
-it may run there, nothing else is known, and it must be probed (see `status_marks`).
+it may run there, nothing else is known, and it must be probed (see `status_marks`). A node's *manager* is its main
+quorate daemon.
 """
 
 from __future__ import annotations
@@ -29,6 +30,7 @@ ARRIVING = "arriving-from"
 FIRST = "first-probe"
 # An attribute of a stop's record: there was no reason to think that the resource was running.
 NEVER_BEGUN = "never-begun"
+# The OCF exit codes of a monitor that found the resource active.
 ACTIVE_CODES = frozenset({0, 8, 9, 190, 191})
 RC_INVALID, RC_NOT_INSTALLED, RC_NOT_RUNNING = 2, 5, 7
 _REFUSAL_CODES = frozenset(

@@ -29,6 +29,7 @@ def find_possible_meta(cib: Cib, resource: str, name: str) -> list[str]:
 
 
 def _find_holders(cib: Cib, resource: str) -> list[Element]:
+    """Return the elements that may hold a meta attribute of the resource, in order of precedence."""
     primitive = cib.find_configured(resource)
     if primitive is None:
         primitive = cib.find_configured(resource.rpartition(":")[0])  # The ID may be that of a clone instance.

@@ -3,7 +3,7 @@
 A migration appears in the histories of two nodes, and the source records `migrate_to` before the target reports
 anything. This module decides where the resource may be in between, and when the records of a migration can be dropped.
 Log entries are ordered, so no clock is needed: until the target has a result of its own, its history of the resource
-names the source (`ARRIVING`).
+names the source (`ARRIVING_FROM_ATTRIBUTE`).
 
 `core/scheduler/facts/history_migration` interprets the records.
 """

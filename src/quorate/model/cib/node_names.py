@@ -28,7 +28,7 @@ _ATTRIBUTES = {
 }
 _LIST, _MAP = "pcmk_host_list", "pcmk_host_map"
 _MAPS = (_MAP, "pcmk_delay_base", "pcmk_delay_max")
-_ELECTORATE = "quorate-electorate"
+_ELECTORATE = "quorate-electorate"  # A cluster property whose value lists node names, separated by spaces.
 _NODE_TAGS = ("node", "node_state", "lrm_rsc_op")  # These elements are removed together with the node.
 
 
@@ -37,7 +37,7 @@ class Mention(msgspec.Struct, frozen=True, kw_only=True):
 
     id: str  # The ID of the constraint, fencing level or resource.
     what: Said  # A description of the reference.
-    # It certainly refers to the node. Otherwise a value merely contains the name as a word.
+    # True if it certainly refers to the node. False if a value merely contains the name as a word.
     is_meant: bool = True
 
 
@@ -78,6 +78,7 @@ def rename_node(cib: Cib, old_name: str, name: str) -> None:
 
 
 def _attribute(element: Element) -> str:
+    """Return the name of the attribute in which this element can name a node, or "" if it has none."""
     if element.tag == "expression" and element.get("attribute") == "#uname":
         return "value"
     if element.tag == "fencing-level" and element.get("target-attribute") == "#uname":

@@ -65,11 +65,13 @@ class Operation(msgspec.Struct, frozen=True, kw_only=True):
     groups: tuple[str, ...] = ()  # The groups that the user belongs to.
     at: int = 0  # The wall-clock second at which `enable-acl` is evaluated.
     writer: str | None = None  # Stored as update-user; the default is `user`.
-    within: tuple[acl.AclRule, ...] | None = None  # Permissions that apply instead of the ACLs.
+    # ACL rules that apply instead of the user's permissions in the CIB.
+    within: tuple[acl.AclRule, ...] | None = None
     accepted: bool = False  # The operation was checked when it was first made, and is only being replayed.
 
 
 class _Refused(Exception):
+    """Aborts an operation. `outcome` is the result that `apply` returns for it."""
     def __init__(self, rc: int, message: Said, *reports: Diagnostic) -> None:
         self.outcome = failure(rc, message, *reports)
 
@@ -603,7 +605,8 @@ def query(
         return None
     if len(matches) == 1:
         return _dump(matches[0], no_children, pretty)
-    # This is the manager's reply. Copying thousands of matches into one document would take three times as long.
+    # The daemon's replies take this path. Copying thousands of matches into one document would take three times as
+    # long.
     if not pretty:
         return b"<xpath-query>" + b"".join(_dump(match, no_children, False) for match in matches) + b"</xpath-query>"
     answer = etree.Element("xpath-query")

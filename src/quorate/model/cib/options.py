@@ -1,4 +1,5 @@
-"""Read the cluster options from a CIB, with caching."""
+"""Read the cluster options from a CIB, with their rules evaluated for a given time. The result is cached in the `Cib`.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +20,7 @@ def options_at(cib: Cib, now: int, zone: Zone = UTC) -> ClusterOptions:
 def reading_at(cib: Cib, now: int, zone: Zone = UTC) -> Reading:
     """Return the parsed options. They are cached until the configuration changes, or for one second if they have rules.
 
-    A daemon asks a dozen times after every change.
+    The cache matters because a daemon calls this a dozen times after every change.
     """
     cached, zone = (
         cib.options,
@@ -31,8 +32,9 @@ def reading_at(cib: Cib, now: int, zone: Zone = UTC) -> Reading:
 
 
 def option_name(cib: Cib | None, name: str) -> str:
-    """Return the name or alias under which a cluster option is set and in effect, or `name` if it is unset. For
-    commands that change it.
+    """Return the name or alias under which a cluster option is set and in effect, or `name` if it is unset.
+
+    Commands that change the option use this name.
     """
     section = None if cib is None else cib.section("crm_config")
     set_names = (

@@ -1,4 +1,6 @@
-"""The result of an operation on the CIB."""
+"""`CibResult`, which `operations.apply` and `patchset.patch` return: an exit code, and either an error or the changes
+made.
+"""
 
 from __future__ import annotations
 
@@ -13,12 +15,12 @@ class CibResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of an operation on the CIB."""
 
     rc: int  # The exit code of Pacemaker's tools. Unless it is 0 (OK), the document is unchanged.
-    said: Said = ""  # The localized error message.
+    said: Said = ""  # The error message, in a form that can be translated.
     patch: bytes | None = None  # The version 2 patch set of the changes; None if nothing changed.
     # The configuration, its epochs or its schema changed, so it must be on disk before it is acknowledged.
     config_changed: bool = False
     changed: bool = False
-    reports: tuple[Diagnostic, ...] = ()
+    reports: tuple[Diagnostic, ...] = ()  # The diagnostics that explain a failure.
 
     @property
     def message(self) -> str:

@@ -1,8 +1,9 @@
-"""Resolving the paths of a patch set.
+"""Resolve the element paths of a CIB patch set quickly, and find the siblings that a patch set lists as moved.
 
-It may have thousands of changes, each with a path from the root, and XPath would scan all siblings for each one. So the
-children of an element that many paths pass through are indexed once by tag and ID. The result is the same as with
-XPath: the first match in document order. Paths of any other form are left to XPath.
+A patch set may have thousands of changes, each with a path from the root, and XPath would scan all siblings for each
+one. So the children of an element that many paths pass through are indexed once by tag and ID. The result is the same
+as with XPath: the first match in document order. Paths that consist of more than names and attribute tests are left to
+XPath.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from quorate.model.patterns import lazy_pattern
 
 from .document import Element, is_comment
 
-INDEX_THRESHOLD = 8  # For up to this many paths, building an index does not pay.
+INDEX_THRESHOLD = 8  # For up to this many paths, an index is not worth building.
 _NAME = r"[A-Za-z_][\w.-]*"
 _TEST = rf"\[@({_NAME})=('[^']*'|\"[^\"]*\")\]"
 _STEP = lazy_pattern(rf"/({_NAME})((?:{_TEST})*)", re.ASCII)
@@ -31,7 +32,7 @@ Key = tuple[str, str, str]
 
 
 class _Step(msgspec.Struct):
-    tag: str
+    tag: str  # One step of a path: the tag, and the (attribute, value) pairs that must match.
     tests: list[tuple[str, str]]
 
     @property
@@ -155,7 +156,7 @@ def _by_xpath(root: Element, path: str) -> Element | None:
     return matches[0]
 
 
-# Which siblings have changed position, as Pacemaker's patch sets count it.
+# The rest of this module finds the siblings that have changed position, as Pacemaker's patch sets count them.
 
 T = TypeVar("T", bound=Hashable)
 

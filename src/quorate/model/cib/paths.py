@@ -1,6 +1,7 @@
 """XPath support for the CIB: searches with bounded cost, and changes based on a search result.
 
-A *quick* search is one that the manager may evaluate itself, because its time is linear in the size of the document.
+A *quick* search is one that the manager (quorate's main daemon) may evaluate itself, because its time is linear in the
+size of the document. A *test* is a condition in an XPath predicate, such as `@name='x'`.
 """
 
 from __future__ import annotations

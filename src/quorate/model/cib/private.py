@@ -1,12 +1,12 @@
-"""Private node attributes (`attrd_updater --private`). All members store them in the node's state, but they are hidden
-from users.
+"""Private node attributes (`attrd_updater --private`). All cluster members store them in the node's state, but they are
+hidden from users.
 
 They have the same lifetime as transient attributes. Clients that read or change the configuration or the status get the
 document without them (`without_private`), and so does the scheduler.
 
 An attribute is private on all members or on none; the member that sets it first decides. A remote node follows the
-members, and decides about other names for itself alone (`set_attribute`). Before the log rule `MEMBERS_PRIVACY`, the
-first node of any kind decided for all (`is_private`, `becomes_private`).
+members, and decides about other names for itself alone (`set_attribute`). Before version `MEMBERS_PRIVACY` of the
+replicated log's rules, the first node of any kind decided for all (`is_private`, `can_become_private`).
 """
 
 from __future__ import annotations
@@ -39,7 +39,8 @@ OWN_NAMES = frozenset(
         "quorate-update",
     )
 )
-# Marks a member's pair that is private because a member requested it. Earlier releases did not record who had.
+# Marks a member's nvpair that is private because a member requested it. Earlier releases did not record who had
+# requested it.
 _REQUESTED_BY_MEMBER = "chosen"
 _PUBLIC = tuple(f"transient_attributes/{kind}" for kind in status.SET_TYPES)
 

@@ -1,5 +1,7 @@
-"""Predict what the cluster would do about a failed monitor, so that a node knows how much is at stake before it acts on
-an event.
+"""Predict what the cluster would do about a failed monitor.
+
+A node can run a monitor early when an event (from the kernel or systemd) suggests that the service has failed. It uses
+this prediction to learn how disruptive the recovery would be before it acts on such an event.
 """
 
 from __future__ import annotations
@@ -17,13 +19,14 @@ from .status import INFINITY
 EVENT_OPTION = "monitor-on-event"
 RECOVERY_META = "recovery"  # The meta attribute that carries the prediction in requests to a remote node.
 
-# polled: events are turned off. restart: the service is restarted on its node. move: it has to leave its node. lasting:
-# the cluster cannot undo the recovery, as with a promotion elsewhere, a fenced node or a blocked service.
+# The kinds of recovery. "polled": monitoring on events is turned off. "restart": the service is restarted on its node.
+# "move": it has to leave its node. "lasting": the cluster cannot undo the recovery, as with a promotion elsewhere, a
+# fenced node or a blocked service.
 Recovery = Literal["polled", "restart", "move", "lasting"]
 
 _PROMOTED_RC = 8
-_RESTARTING = ("restart", "ignore", "nothing")  # Values of on-fail.
-_STAYS_DOWN = ("block", "stop_only")  # Values of multiple-active.
+_RESTARTING = ("restart", "ignore", "nothing")
+_STAYS_DOWN = ("block", "stop_only")
 
 
 def mentions_events(cib: Cib) -> bool:

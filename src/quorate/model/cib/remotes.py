@@ -61,7 +61,7 @@ def least_rules(cib: Cib) -> int:
 
 
 def connected_in(resources: Element) -> list[str]:
-    """Return only the remote nodes, which a fence device can power off, without guest nodes."""
+    """Return the remote nodes in a resources section. Unlike guest nodes, a fence device can power these off."""
     templates = {template.get("id") for template in resources.iter("template") if is_connection_element(template)}
     primitives = resources.iter("primitive")
     return [

@@ -180,7 +180,8 @@ def _check_children(element: Element, shape: Shape) -> list[Diagnostic]:
 
 
 def _check_id(ids: _Ids, element: Element, *, new: bool) -> Iterable[Diagnostic]:
-    """Report a duplicate ID. The later element is at fault, or the `new` one regardless of its position."""
+    """Report a duplicate ID. The later element is at fault, or with `is_new` this element, regardless of its position.
+    """
     id = element.get("id")
     if id is None or element.tag in OUTSIDE_IDS:
         return
@@ -227,7 +228,7 @@ def _dangling(referrer: Element, id: str) -> Diagnostic:
     return _report(referrer, "cib-reference", say("configuration.dangling", id=id), say("configuration.keep-it", id=id))
 
 
-_MAY_DANGLE = frozenset({"obj_ref"})
+_MAY_DANGLE = frozenset({"obj_ref"})  # Elements that may refer to an ID that no longer exists.
 
 
 # The rest of this file upgrades a configuration to the newest schema that quorate writes. Old spellings that the

@@ -1,19 +1,20 @@
-"""The permission that a node needs to start or promote a resource whose `requires` asks for less than usual.
+"""Relaxed start conditions for resources whose `requires` meta attribute is `quorum` or `nothing`.
 
-Usually a start needs the permission to fail over: quorum, and every lost node fenced or waited for. Only an explicit
-`requires` in the configuration lowers that. Its default does not, because the default is `quorum` even where a waiting
-time replaces the fence device.
+Usually a node may start or promote a resource only when failover is safe: it has quorum, and every lost node has been
+fenced or waited for. Only an explicit `requires` in the configuration lowers that. Its default does not, because the
+default is `quorum` even where a waiting time replaces the fence device.
 
 The scheduler writes the lower requirement into the meta attributes of the action, and the controller and the executor
-read it there. An earlier release ignores it, and waits. Source: Pacemaker Explained, the resource meta attribute
-`requires`.
+read it there. An earlier release ignores it, and waits.
+
+Source: Pacemaker Explained, the resource meta attribute `requires`.
 """
 
 from __future__ import annotations
 
 from .document import Cib
 
-START_REQUIRES = "start_requires"  # A meta attribute of a start, a promotion or the arrival of a migration.
+START_REQUIRES = "start_requires"  # A meta attribute of a start, promote or migrate_from action.
 QUORUM, NOTHING = "quorum", "nothing"  # The values of that attribute.
 
 

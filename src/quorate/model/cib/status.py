@@ -43,10 +43,11 @@ INFINITY = 1_000_000
 HISTORIES_MAX = 20_000  # The size limit of the cache `Cib.histories`.
 SET_TYPES = ("instance_attributes", "utilization")
 PRIVATE = "private_attributes"  # See the module `private`.
+# The children of a node_state that hold the node's history and attributes.
 _OWN_PARTS = ("lrm", "transient_attributes", PRIVATE)
 _FAILED_STATUS = frozenset({TIMEOUT, NOT_SUPPORTED, ERROR, NOT_CONNECTED, NOT_INSTALLED, INVALID, 10, 11})
 
-_ORIGIN = "do_update_resource"
+_ORIGIN = "do_update_resource"  # The crm-debug-origin of a completed operation, as Pacemaker writes it.
 _NOT_RECORDED = frozenset({"notify", "cancel", "delete", "meta-data"})
 _MIGRATIONS = frozenset({"migrate_to", "migrate_from"})
 _RELOADS = frozenset({"reload", "reload-agent"})
@@ -143,7 +144,9 @@ def replace_node_state(cib: Cib, element: Element | bytes) -> bool:
 
 
 def node_state_bytes(cib: Cib, name: str) -> bytes | None:
-    """Return a node's node_state as XML for its Hello message, or None if the status section does not have it."""
+    """Return a node's node_state as XML for its `Hello` (its first message after a membership change), or None if there
+    is none.
+    """
     state = find_node_state(cib, name)
     return None if state is None else etree.tostring(state)
 
@@ -309,10 +312,10 @@ def record_cancel(cib: Cib, cancel: ActionCancel) -> bool:
 
 
 def void_pending(cib: Cib, node: str, running: Collection[str] = ()) -> bool:
-    """Drop a node's pending records, except those whose transition key is in `running`.
+    """Drop a node's pending records, except those whose transition key is in `running_keys`.
 
-    The dropped requests became void at a membership change, or died with the manager. The state of their resources is
-    then unknown, so those are probed.
+    The dropped requests became void at a membership change, or were lost when the node's manager daemon exited. The
+    state of their resources is then unknown, so those are probed.
     """
     state = find_node_state(cib, node)
     changed = False

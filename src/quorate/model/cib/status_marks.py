@@ -24,30 +24,32 @@ ORIGIN = "quorate"  # The value of crm-debug-origin, which is free text in Pacem
 # The marks of a resource that was never seen running on a node: the probe after the node's boot failed, and perhaps the
 # following stop too. An agent may need something that starts later than the cluster, such as a daemon or a mount. Its
 # failure is then no reason to think that the resource runs there, least of all while it runs on another node. The
-# records of such a probe and stop are marked. That is safe because the node's state shows that the log has everything
-# the cluster has done there since the node booted (`FOLLOWED`). `core/replication/unseen` writes the marks, and
-# `core/scheduler/facts/unseen` interprets them.
+# records of such a probe and stop are marked. That is safe because the node's state shows that the replicated log has
+# everything the cluster has done there since the node booted (`FOLLOWED_SINCE_BOOT`). `core/replication/unseen` writes
+# the marks, and `core/scheduler/facts/unseen` interprets them.
 
 FOLLOWED = "followed-since-boot"  # An attribute of a node_state.
 UNSEEN = "never-seen"  # An attribute of an operation record.
 RESTING = (
-    # Replaces UNSEEN while a member of an earlier release is present; only the scheduler uses it.
+    # Replaces NEVER_SEEN while a member of an earlier release is present; only the scheduler uses it.
     "never-seen-before"
 )
 ASKED, ASKED_AT = (
     "asked-again",
     "asked-at",
-    # Attributes of the same record: how often the node was asked again since its stop failed, and when last, in seconds of
-    # the DC's clock.
+    # Attributes of the same record: the number of retries on the node since its stop failed, and the time of the last
+    # one, in seconds of the DC's clock.
 )
 ENDS_DOUBT = (
-    # A meta attribute of a stop or probe whose success ends the doubt. A new transition is computed after it.
+    # A meta attribute of a stop or probe whose success settles whether the resource runs there. A new transition is
+    # computed after it.
     "ends_doubt"
 )
 HERE, ELSEWHERE = (
     "here",
     "served-elsewhere",
-    # The values of UNSEEN. ELSEWHERE means that another node was running the resource while this node was asked to stop it.
+    # The values of NEVER_SEEN. SERVED_ELSEWHERE means that another node was running the resource while this node was
+    # asked to stop it.
 )
 
 
@@ -80,7 +82,7 @@ _IDENTITY_ATTRIBUTES = frozenset({"id", "class", "provider", "type", "container"
 
 
 def mark_sought(resource: Element) -> None:
-    """Mark a resource as sought on a node, and clear the rest of its history. `resource` is an `lrm_resource`.
+    """Mark a resource as sought on a node, and clear the rest of its `history`, an `lrm_resource`.
 
     A resource that was never seen there is removed entirely.
     """

@@ -1,7 +1,8 @@
-"""Detect valid Pacemaker configuration that quorate does not support: resources inside rkt bundles, and the DLM.
+"""Detect valid Pacemaker configuration that quorate does not support: resources inside rkt bundles, and the DLM (the
+kernel's distributed lock manager).
 
-rkt is no longer developed; such resources that are already stored stay in the configuration, but are not run. Stored
-DLM resources are run.
+Changes that add such resources are refused. Of those that are already stored, resources in rkt bundles stay in the
+configuration but are not run (rkt is no longer developed), whereas DLM resources are run.
 """
 
 from __future__ import annotations
@@ -13,10 +14,10 @@ from quorate.model.values import is_true
 
 from .document import Cib, CibError, Element, parse_fragment
 
-# Agents that cannot work without the DLM. The agents in `dlm_users` can.
+# Agents that cannot work without the DLM, unlike those that `dlm_users` finds.
 DAEMONS = ("controld", "o2cb", "clvm")
 _RAID_SETS = ("Raid1", "mdraid")
-_MARKS = (b"rkt", *(name.encode() for name in DAEMONS))
+_MARKS = (b"rkt", *(name.encode() for name in DAEMONS))  # XML that contains none of these needs no parsing.
 
 
 def objection(cib: Cib, xml: bytes | None) -> tuple[Sentence, bool] | None:

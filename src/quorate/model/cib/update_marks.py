@@ -1,6 +1,6 @@
 """The state of a rolling update in the CIB, and its marks for the scheduler (docs/decisions/0410).
 
-The state is in a property set of the cluster's own, which clients cannot read or replace (`core/replication/guard`).
+The state is in an internal property set, which clients cannot read or replace (`core/replication/guard`).
 The same set holds the marks: the node that is being drained, and the services that prefer an updated node. Clients that
 read the CIB find the same marks on each `node_state`, so that their scheduler decides as the cluster's does. The marks
 are separate from `standby`, which belongs to the user.

@@ -1,10 +1,11 @@
 """The messages of named application groups (like Corosync's CPG), on the engine's local socket and between the nodes.
 
-This module defines only the messages and their encoding. `core/groups` decides who is in a group and what is delivered
-when, and `quorate.group` is the public interface for programs.
+The engine is the membership and messaging layer, and the manager is the resource management daemon on top of it. This
+module defines only the messages and their encoding. `core/groups` decides who is in a group and what is delivered when,
+and `quorate.group` is the public interface for programs.
 
-Application messages share the agreed order with the manager's messages. They begin with two bytes (`ENVELOPE`) with
-which no message of the manager begins, because 0xC1 is unused in msgpack. If one does anyway, it is wrapped.
+Application messages share the agreed order with the manager's messages. They begin with two bytes (`ENVELOPE_PREFIX`)
+with which no message of the manager begins, because 0xC1 is unused in msgpack. If one does anyway, it is wrapped.
 """
 
 from __future__ import annotations
@@ -93,14 +94,15 @@ Settlement = tuple[int, int, int]  # The ID of the engine's view in which all no
 
 
 class Roster(_Enveloped, frozen=True, array_like=True, gc=False, tag=1):
-    """All (group, member) pairs on the sender's node. It is sent at the beginning of the engine's view `settlement`."""
+    """All (group, member) pairs on the sender's node. It is sent at the beginning of the engine's view `roster_view`.
+    """
 
     settlement: Settlement
     members: tuple[tuple[str, int], ...]
 
 
 class Joined(_Enveloped, frozen=True, array_like=True, gc=False, tag=2):
-    """A member has joined a group. Like the two messages below, it is ignored in any other `settlement`."""
+    """A member has joined a group. Like the two messages below, it is ignored in any view other than `roster_view`."""
 
     settlement: Settlement
     group: str
@@ -157,5 +159,5 @@ def seal(value: Enveloped) -> bytes:
 
 
 def unseal(payload: bytes) -> Enveloped:
-    """Decode a payload that begins with ENVELOPE. Raises ValueError."""
+    """Decode a payload that begins with ENVELOPE_PREFIX. Raises ValueError."""
     return decoded(_enveloped, memoryview(payload)[len(ENVELOPE) :])

@@ -1,4 +1,5 @@
-"""Operator requests on the engine's local socket: query the state of its keys, and reload the key file.
+"""Operator requests on the local socket of the engine (the membership and messaging layer): query the state of its
+encryption keys, and reload the key file.
 
 Only root and the engine's own user may send them. Keys are identified by their epoch number.
 """
@@ -31,7 +32,7 @@ class PeerKeys(msgspec.Struct, frozen=True, kw_only=True):
     peer: str
     sends: int  # The epoch that the peer encrypts with; 0 if it has not been heard since this engine started.
     holds: int  # The newest epoch that the peer is known to have.
-    is_heard: bool  # The peer is up.
+    is_heard: bool
 
 
 class KeyStatus(msgspec.Struct, frozen=True, kw_only=True, tag="key-status"):
@@ -45,6 +46,7 @@ class KeyStatus(msgspec.Struct, frozen=True, kw_only=True, tag="key-status"):
 
 
 class Unsupported(msgspec.Struct, frozen=True, kw_only=True, tag="unsupported"):
+    """The reply of an engine that does not support the request."""
     cause: str
 
 

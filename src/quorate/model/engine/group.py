@@ -1,4 +1,4 @@
-"""The interface between the manager and an engine, which is the layer that provides membership and ordered messaging.
+"""The interface between the manager (the resource management daemon) and an engine (membership and ordered messaging).
 
 Every engine (the embedded `heartbeat`, or Corosync) uses exactly these values. The daemon carries them over a local
 socket (`encode`, `decode_event`, `decode_request`), and the simulator passes them directly. A *view* is one agreed
@@ -31,7 +31,7 @@ from quorate.model.settings.agreed import Agreed
 
 MESSAGE_BYTES_MAX = 16 * 1024 * 1024
 DIAGNOSIS_GAP_NS = 10 * SECOND  # The minimum time between two diagnoses of the same kind.
-MTU_RESTORED = "mtu-restored"  # The code of the only Diagnosis that is good news.
+MTU_RESTORED = "mtu-restored"  # The code of the only Diagnosis that reports a recovery.
 
 
 class View(msgspec.Struct, frozen=True, kw_only=True):
@@ -42,7 +42,8 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
     members: tuple[NodeId, ...]  # Those of `nodes` whose manager has joined.
     # Those of `members` that came from this node's previous view and delivered the same messages there.
     transitional: tuple[NodeId, ...]
-    vetoed: bool = False  # The engine's own quorum (Corosync's) says no. Its yes counts for nothing.
+    # True if the engine's own quorum service (Corosync's) reports no quorum. If it reports quorum, that is ignored.
+    vetoed: bool = False
 
 
 class ViewChanged(msgspec.Struct, frozen=True, kw_only=True, tag="view"):

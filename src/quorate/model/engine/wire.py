@@ -83,7 +83,7 @@ class Header(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def unpack_header(data: bytes) -> Header:
-    """Parse the cleartext header of a datagram, reading only its first 32 bytes. Raises HeaderFault."""
+    """Parse the cleartext header of a datagram, reading only its first 32 bytes. Raises HeaderError."""
     if len(data) < HEADER_BYTES:
         raise HeaderFault("garbage", f"{len(data)} bytes are shorter than a header")
     magic, versions, cluster, source, link, key_epoch, incarnation, sequence = _HEADER.unpack_from(data)
@@ -124,8 +124,8 @@ class RelayedRow(_Packet, frozen=True, array_like=True, gc=False):
     node: int
     view: ViewKey
     hears: tuple[int, ...]
-    since: int = 0
-    is_rejoining: bool = False
+    since: int = 0  # As in `Heartbeat.since`.
+    is_rejoining: bool = False  # The node is returning from a pause.
 
 
 class Beat(_Packet, frozen=True, array_like=True, gc=False, tag=1):
@@ -142,14 +142,14 @@ class Beat(_Packet, frozen=True, array_like=True, gc=False, tag=1):
     # a pause. None means all heard peers.
     alike: tuple[int, ...] | None
     rows: tuple[RelayedRow, ...]  # The state of the other heard peers.
-    # For a few peers in turn: (peer, the last `stamp` heard from it on this link, microseconds since then).
+    # For a few peers in turn: (peer, the last `timestamp_us` heard from it on this link, microseconds since then).
     echoes: tuple[tuple[int, int, int], ...]
     received: int  # The sender has received the messages of `view` up to this number.
     top: int  # From the coordinator: the highest number that it has assigned.
     stable: int  # From the coordinator: the highest number that all members have received.
     # The counter of the view since which the sender has been together with its current peers (conclusion.py).
     since: int = 0
-    # The `since` of each node in `alike`, minus the sender's. Empty if all equal the sender's.
+    # The `since` of each node in `matching_peers`, minus the sender's. Empty if all equal the sender's.
     alike_since: tuple[int, ...] = ()
     speaks: tuple[int, int] = (1, 1)  # The oldest and the newest protocol version that the sender supports.
     padding: bytes = b""  # Makes some heartbeats as large as the largest packets.
@@ -164,7 +164,7 @@ class Beat(_Packet, frozen=True, array_like=True, gc=False, tag=1):
         return node in (self.hears if self.hears_here is None else self.hears_here)
 
     def all_alike(self) -> list[tuple[int, int]]:
-        """Return (node, since) for each node of `alike`."""
+        """Return (node, since) for each node of `matching_peers`."""
         nodes = self.hears if self.alike is None else self.alike
         return [
             (node, self.since + offset)
@@ -231,22 +231,22 @@ class StatePacket(_Packet, frozen=True, array_like=True, gc=False, tag=5):
 
 
 class Section(_Packet, frozen=True, array_like=True, gc=False):
-    """Where the members that come from one old view end that view."""
+    """The point at which the members that come from one old view end that view."""
 
     view: ViewKey
-    cut: int
+    cut: int  # The number of the last block to deliver in the old view.
     # The nodes to fetch missing blocks from, as (node, received, numbers held beyond that).
     sources: tuple[tuple[int, int, tuple[int, ...]], ...]
-    transitional: tuple[int, ...]
+    transitional: tuple[int, ...]  # The members that come from that view.
 
 
 class Install(_Packet, frozen=True, array_like=True, gc=False, tag=6):
-    """The second half of a view change: deliver the old view up to its section's cut, and then begin the view `round`."""
+    """The second half of a view change: deliver the old view up to its `ViewCut`, and then begin the view `round`."""
 
     round: ViewKey
     members: tuple[tuple[int, int, int], ...]  # (node, run, incarnation of its manager or 0)
     sections: tuple[Section, ...]
-    marks: tuple[tuple[int, int, int, int], ...]
+    marks: tuple[tuple[int, int, int, int], ...]  # As in `StatePacket`.
     # The protocol version of the view's packets, which is the newest that all members support.
     version: int = 1
 
@@ -292,8 +292,8 @@ class Ordered(_Packet, frozen=True, array_like=True, gc=False, tag=8):
     """Blocks that the coordinator has ordered, numbered from `first`. All members have the blocks up to `stable`."""
 
     view: ViewKey
-    first: int
-    top: int
+    first: int  # The number of the first block.
+    top: int  # The highest number that the coordinator has assigned.
     stable: int
     blocks: tuple[Block, ...]
 

@@ -35,6 +35,7 @@ from .devices import (
 )
 
 ACTIONS = ("reboot", "off", "on", "list", "monitor", "status")
+# The timeout that applies to an action whose pcmk_ACTION_timeout is invalid, for the message.
 _TIMEOUTS: dict[str, Said] = {
     "list": f"{CHECK_TIMEOUT_MS // 1000}s",
     "status": f"{CHECK_TIMEOUT_MS // 1000}s",
@@ -44,8 +45,8 @@ _WATCHDOG = "watchdog"  # In a fencing level, this name means the target's own w
 
 
 class Unfenceable(msgspec.Struct, frozen=True, kw_only=True):
-    """A member that no device can fence. `why` and `remedy` are parts of one sentence, and `lines` are the commands
-    that fix it.
+    """A member that no device can fence. `reason` and `remedy` are parts of one sentence, and `commands` fix the
+    problem.
     """
 
     node: str

@@ -1,19 +1,19 @@
 """What is known about fence agents from their names: which exist, and whether their success means that the node has
 stopped.
 
-Some agents report "off" although nothing has stopped the node, because they need a partner that is missing, or only
-check whether fencing makes sense. `Lack` gives the reason, as a message code of `model/words`. This module also decides
-whether a set of devices can fence a node despite that. An agent that is not listed is assumed to cut the power or stop
-the machine itself.
+Some agents report "off" although nothing has stopped the node, because a companion program is missing, or because they
+only check whether fencing makes sense. `AgentLimitation` gives the reason, as a message code of `model/words`. This
+module also decides whether a set of devices can fence a node despite that. An agent that is not listed is assumed to
+cut the power or stop the machine itself.
 
 - A *helper* agent confirms a fencing that it has not performed. It is useful on a fencing level together with a device
   that stops the node.
 - `fence_kdump` is reliable, but only for a kernel that has crashed. A node that hangs needs another device.
-- An agent that revokes a node's disk access leaves its IP addresses in place, unless the node then resets itself
-  (`UNGUARDED`).
+- An agent that revokes a node's disk access leaves its IP addresses in place, unless a watchdog script (its *guard*)
+  then resets the node (`UNGUARDED_ATTRIBUTE`).
 
 Source: the agents' metadata and code (fence-agents: sbd, heuristics_ping, crosslink, compute, evacuate, dummy, kdump,
-scsi, mpath). fence_xvm has its partner on the host and fails without one, so its result is trusted.
+scsi, mpath). fence_xvm has its companion on the host and fails without one, so its result is trusted.
 """
 
 from __future__ import annotations

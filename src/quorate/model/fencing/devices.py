@@ -336,6 +336,8 @@ def topology(cib: Cib, target: str, attributes: Mapping[str, str]) -> tuple[tupl
 
 
 def _level_matches(level: Element, target: str, attributes: Mapping[str, str]) -> int | None:
+    """Return how the level matches the target: 0 by name, 1 by pattern, 2 by attribute, or None if it does not match.
+    """
     if level.get("target") is not None:
         return 0 if level.get("target", "").lower() == target.lower() else None
     pattern = level.get("target-pattern")

@@ -46,7 +46,7 @@ class AuthKeyError(SaidError):
 
 
 def accept(data: bytes, *, mode: int, owner: int, reader: int, source: str) -> tuple[AuthKey, ...]:
-    """Check a key file's content, mode and owner, and return its keys. `reader` is the UID that reads it.
+    """Check a key file's content, mode and owner, and return its keys. `reader_uid` is the user who reads it.
 
     Raises AuthKeyError if the file is not private, belongs to another user, or is damaged.
     """

@@ -34,10 +34,10 @@ class WatchedService(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_f
     port: Port | None = None
     address: str = ""  # The address to check, if it is not the node's.
     path: str = "/"
-    host: str = ""
+    host: str = ""  # The host name for the HTTP request.
     status: Annotated[int, msgspec.Meta(ge=0, le=599)] = 0  # The expected HTTP status; 0 accepts any below 400.
     text: str = ""  # Text that the HTTP response must contain.
-    verify: bool = True
+    verify: bool = True  # Verify the TLS certificate.
 
 
 class Command(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -53,7 +53,7 @@ class Command(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
 
     what: Literal["addresses", "dc", "lock", "keepalived"]
     argv: tuple[str, ...]
-    name: str = ""
+    name: str = ""  # The name of the lock, if `what` is "lock".
 
 
 class WatchedNode(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

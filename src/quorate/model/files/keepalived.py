@@ -28,7 +28,7 @@ from quorate.model.sentences import Sentence, say
 FILE_BYTES_MAX = 1 << 20
 INSTANCES_MAX = 512
 _DEPTH_MAX = 16
-_WORDS_MAX = 256
+_WORDS_MAX = 256  # The most words on a line, and the most definitions.
 _LINE_MAX = 1 << 16
 _DEFINITION = lazy_pattern(r"\$([A-Za-z_][A-Za-z0-9_]*)=(.*)")
 _USE = lazy_pattern(r"\$\{([A-Za-z_][A-Za-z0-9_]*)\}|\$([A-Za-z_][A-Za-z0-9_]*)")
@@ -57,9 +57,9 @@ class Instance(msgspec.Struct, frozen=True, kw_only=True):
     preempts: bool = True  # It takes the addresses back at once from a node of lower priority.
     advertisement_s: float = 1.0
     version: int = 2
-    authentication: tuple[str, str] = ("", "")
+    authentication: tuple[str, str] = ("", "")  # (auth_type, auth_pass)
     addresses: tuple[str, ...] = ()  # The addresses, without prefix lengths.
-    peers: tuple[str, ...] = ()
+    peers: tuple[str, ...] = ()  # The addresses in `unicast_peer`.
     source: str = ""
 
 

@@ -50,7 +50,7 @@ class Mistake(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SettingsError(Exception):
-    """The file cannot be used. `mistakes` holds all errors that were found, in file order."""
+    """The file cannot be used. `problems` holds all errors that were found, in file order."""
 
     def __init__(self, mistakes: Sequence[Mistake]) -> None:
         self.mistakes = tuple(mistakes)

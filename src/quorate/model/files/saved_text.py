@@ -2,7 +2,8 @@
 with one.
 
 A file whose encoding is uncertain is refused, with the cause. Line endings are left unchanged. In a configuration
-(`text_of`), an invisible character is treated as the space that was meant, unless it is in a string or a comment.
+(`decode_configuration`), an invisible character is treated as the space that was meant, unless it is in a string or a
+comment.
 """
 
 from __future__ import annotations
@@ -27,7 +28,8 @@ _KEPT = lazy_pattern(  # Matches TOML's four kinds of strings, and comments, as 
     re.VERBOSE,
 )
 CONFIGURATION_BYTES_MAX = 1024 * 1024
-SECRET_EDGES = "\ufeff\r\n"  # The same characters as in agents/alert/alerting.py.
+# The characters that are stripped from both ends of a secret; the same as in agents/alert/alerting.py.
+SECRET_EDGES = "\ufeff\r\n"
 REMEDY = say("mistakes.save-as-utf8")
 
 
@@ -38,21 +40,24 @@ class NotText(SaidError):
 
 
 def text_of(data: bytes) -> str:
-    """Decode a TOML configuration. Raises NotText."""
+    """Decode a TOML configuration. Raises NotTextError."""
     text = decode_text(data)
     return text if text.isascii() else _KEPT.sub(lambda part: part[0] if part["kept"] else visible(part[0]), text)
 
 
 def secret_in(data: bytes) -> str:
     """Return the secret in a file that holds nothing else, without the byte order mark and line breaks that editors
-    add. Raises NotText.
+    add.
+
+    Raises NotTextError.
     """
     return decode_text(data).strip(SECRET_EDGES)
 
 
 def decode_text(data: bytes, *, errors: str = "strict") -> str:
-    """Decode any text without altering it. Raises NotText. `errors` handles bytes that are not UTF-8, as in
-    `bytes.decode`.
+    """Decode any text without altering it. `errors` handles bytes that are not UTF-8, as in `bytes.decode`.
+
+    Raises NotTextError.
     """
     encoding = next((name for mark, name in _MARKS if data.startswith(mark)), "utf-8")
     if encoding == "utf-8" and b"\0" in data[:2]:

@@ -29,12 +29,12 @@ ERRORS_MAX = 100  # A file of the maximum size can have so many errors that list
 CORRECT_IT = say("mistakes.correct-it")
 NAME_THE_FILE = say("mistakes.name-file")
 
-Finding = tuple[Path, Said, Said]
+Finding = tuple[Path, Said, Said]  # (key path, problem, remedy)
 _T = TypeVar("_T")
 
 
 class NotToml(ValueError):
-    """The text is not valid TOML. The exception's own message is the parser's, and `mistake` is the error for users."""
+    """The text is not valid TOML. The exception's own message is the parser's, and `problem` is the error for users."""
 
     def __init__(self, error: str, mistake: Mistake) -> None:
         super().__init__(error)
@@ -56,7 +56,7 @@ def text_of(data: bytes, source: str, if_too_long: Said = NAME_THE_FILE) -> str:
 
 
 def values_of(text: str, source: str = "") -> dict[str, Any]:
-    """Parse TOML into plain values, without checking the keys. Raises NotToml."""
+    """Parse TOML into plain values, without checking the keys. Raises TomlSyntaxError."""
     try:
         return tomllib.loads(text)
     except RecursionError as error:
@@ -76,7 +76,7 @@ def read(
     *,
     remedy: Said = CORRECT_IT,
 ) -> _T:
-    """Read a TOML file into a value of type `kind`. Raises SettingsError with the first `ERRORS_MAX` errors.
+    """Read a TOML file into a value of type `schema`. Raises SettingsError with the first `ERRORS_MAX` errors.
 
     `remedy` is the advice for a value of the wrong type.
     """

@@ -8,9 +8,9 @@ import msgspec
 
 
 class RequestFields(msgspec.Struct, frozen=True, kw_only=True):
-    """The fields of every request on the manager's socket (`protocol`)."""
+    """The fields of every request on the socket of the manager, quorate's main daemon (see `protocol`)."""
 
-    serial: int
+    serial: int  # Chosen by the client, and returned in the reply.
     user: str = ""  # Set by a trusted proxy; empty for the socket peer's own user.
     groups: tuple[str, ...] = ()  # The names of that user's groups, which the proxy must supply too.
     client: str = ""  # The name of the program.

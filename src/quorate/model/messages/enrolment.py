@@ -1,6 +1,6 @@
 """The protocol by which a new node gets its configuration and key from an existing node (`quorate invite`).
 
-The two shake hands with the code (`quorate.base.handshake`); then everything is sealed:
+Both run a handshake with the invitation code (`quorate.base.handshake`); after that, all messages are encrypted:
 
     new node           inviting node
     Proof        ->                     the sender knows a node's code, and comes from that node's address

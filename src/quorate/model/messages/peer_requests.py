@@ -1,8 +1,9 @@
-"""The messages of the peer RPC service (the "courier"), through which a program asks other nodes to do something.
+"""The messages of the peer RPC service, through which a program asks other nodes to do something.
 
 The requests handle secrets, collect the files of a report, and check whether new settings suit a node. On the local
 socket (root only), a program sends a `PeerRequest` to its own node's service and gets `PeerAnswers`. Between the nodes,
-`Ask`, `AnswerPiece` and `Offer` are sent as messages of the group `quorate.courier` on the cluster's own channel.
+`Ask`, `AnswerPiece` and `Offer` are sent as messages of the group `quorate.courier` ("courier" is the service's name in
+group and socket names) on the cluster's own channel.
 """
 
 from __future__ import annotations
@@ -71,7 +72,7 @@ class MachineProblem(msgspec.Struct, frozen=True, kw_only=True):
     text: str = ""  # The whole problem in English, which is what nodes of earlier releases send and read.
     fatal: bool  # The node cannot run.
     lines: tuple[str, ...] = ()  # The commands to run, or the lines to write.
-    said: Said = ""  # The localized problem and remedy, which `halves` separates.
+    said: Said = ""  # The localized problem and remedy, which `unpack_remedy` separates.
     is_refused: bool = False  # The requester was not permitted to check this.
 
     @property
@@ -115,7 +116,7 @@ class Examined(msgspec.Struct, frozen=True, kw_only=True):
     took: dict[str, ActionStats] = {}  # How long its agents have taken.
     is_virtual: bool = False
     watchdog_identity: str = ""  # As its driver reports it.
-    renewal_gap_ms: int = 0  # As in its `StatusReply`.
+    renewal_gap_ms: int = 0  # The longest time without a watchdog renewal, as in its `StatusReply`.
 
 
 class Fit(msgspec.Struct, frozen=True, kw_only=True, tag="fit"):
@@ -129,7 +130,8 @@ class Fitness(msgspec.Struct, frozen=True, kw_only=True):
 
     objections: tuple[str, ...] = ()  # The reasons why the change would cut this node off from the cluster.
     warnings: tuple[str, ...] = ()
-    # The problem of each arbiter that the node could not use. It is also in `warnings`, for nodes of earlier releases.
+    # The problem of each arbiter (external tie-breaker) that the node could not use. It is also in `warnings`, for
+    # nodes of earlier releases.
     arbiters: Mapping[str, str] = {}
     keys: tuple[str, ...] = ()  # The fingerprints of the cluster keys that it has.
     file: Agreed | None = None  # The settings in its quorate.toml; None if that file is unusable.

@@ -1,4 +1,9 @@
-"""The manager's rows of the authorization table (`model/access/table`), with the class of each request."""
+"""The permissions for each type of request to the manager (quorate's main daemon), taken from the authorization table
+in `model/access/table`.
+
+A *restricted* user is a member of the group haclient whom ACLs limit. `Share` says how much of a request such a user
+may use.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +16,7 @@ from . import RequestFields, protocol
 
 
 class RequestRights(msgspec.Struct, frozen=True, kw_only=True):
-    """One type of request, with its description and how far a restricted member may use it."""
+    """One type of request, with its description and how far a restricted user may use it."""
 
     request: type[RequestFields]
     what: str

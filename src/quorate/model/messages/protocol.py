@@ -1,11 +1,13 @@
-"""The requests and replies on the manager's Unix socket (`RUN_DIR/manager.sock`).
+"""The requests and replies on the Unix socket of the manager, quorate's main daemon (`RUN_DIR/manager.sock`).
 
 A frame is a 4-byte big-endian length, followed by one msgpack value. A connection carries any number of requests, and
 each reply has its request's `serial`. The server checks the peer's credentials (SO_PEERCRED), and admits root and
 members of the group haclient. The tool server runs as root, and passes the real user in `user`. Exit codes are
 Pacemaker's (`model.reports`).
 
-Fields named `said` hold the localized form (a code with fields) of the English text beside them, if it has one.
+An *arbiter* is an external tie-breaker, a *view* is one agreed membership, and a node's *promise* is its commitment to
+self-fence within a given time. Fields named `said` hold the localized form (a code with fields) of the English text
+beside them, if it has one.
 """
 
 from __future__ import annotations
@@ -153,7 +155,7 @@ class TakeoverAsked(_Request, frozen=True, kw_only=True, tag="takeover"):
 
     request: str
     node: str
-    word: str  # The decision: "now" or "no".
+    word: str  # Either "now" or "no".
     boot_id: str = ""  # "" for the boot that this node knows of.
     by: str = ""  # Who decided, from a trusted proxy; empty for the user of the request.
     once: bool = False  # Refuse a request ID that is already known, instead of replying with its outcome.
@@ -349,7 +351,8 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
     knows_remotes: bool = True  # Its release supports remote nodes.
     # Its release recognizes an engine or manager being replaced by `quorate reload`.
     knows_handovers: bool = False
-    knows_drills: bool = False  # It can be asked which services it could start.
+    # It can be asked which services it could start, as a drill (a planned failover test) needs.
+    knows_drills: bool = False
 
 
 class ArbiterState(msgspec.Struct, frozen=True, kw_only=True):
@@ -387,8 +390,8 @@ class Loss(msgspec.Struct, frozen=True, kw_only=True):
     word: str = ""  # An operator's last decision about the failover: "now" or "no".
     by: str = ""  # Who made that decision.
     said_at: int = 0  # When it was made.
-    lapsed_at: int = 0  # Since then the node counts as off without fencing.
-    back_at: int = 0
+    lapsed_at: int = 0  # Since this time the node counts as off without fencing.
+    back_at: int = 0  # When the node returned.
 
 
 class Waiting(msgspec.Struct, frozen=True, kw_only=True):
@@ -454,14 +457,14 @@ class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply")
     slow: tuple[
         tuple[str, Sentence], ...
     ] = ()  # The resources with a slow action on this node, each with what it is waiting for.
-    usage: tuple[NodeUsage, ...] = ()  # Of the members that report it.
+    usage: tuple[NodeUsage, ...] = ()  # The resource usage of the members that report it.
     updates: Updates | None = None  # None if this user may not see it, or from a release without updates.
     # A node may act on `updates`, because they are committed and all members know them.
     update_stands: bool = False
     # What the nodes that are or may be up have won in the store of a two-node cluster.
     won: tuple[tuple[str, Won], ...] = ()
     promises: tuple[NodePromise, ...] = ()  # Empty in a cluster without a watchdog or an arbiter.
-    # The longest time without a renewal while this node was serving, since its watchdog feeder started.
+    # The longest time without a renewal while this node was serving, since the process that feeds its watchdog started.
     renewal_gap_ms: int = 0
 
 

@@ -1,8 +1,9 @@
-"""The messages between a remote node and the manager that serves its connection, its *host* (docs/decisions/0190).
+"""The messages between a remote node and the manager (quorate's main daemon) of the cluster node that serves its
+connection, its *host* (docs/decisions/0190).
 
-The remote node speaks first (`Here`). The manager begins the session (`Begin`), and the remote node accepts it
-(`Ready`) or refuses (`CallerRefused`). After that, log entries go to the remote node, and results come back, as do the
-requests of commands that are run there.
+The remote node sends the first message (`RemoteHello`). The manager begins the session (`Begin`), and the remote node
+accepts it (`Ready`) or refuses (`CallerRefused`). After that, entries of the replicated log go to the remote node, and
+results come back, as do the requests of commands that are run there.
 """
 
 from __future__ import annotations
@@ -61,8 +62,8 @@ class Ready(msgspec.Struct, frozen=True, kw_only=True, tag="ready"):
 
 
 class CallerRefused(msgspec.Struct, frozen=True, kw_only=True, tag="refused"):
-    """The remote node refuses a caller, or drops the previous host for a new one, and closes the connection. `why` is a
-    sentence.
+    """The remote node refuses a caller, or drops the previous host for a new one, and closes the connection. `reason`
+    is a sentence.
     """
 
     why: str
@@ -74,8 +75,8 @@ class Allowed(msgspec.Struct, frozen=True, kw_only=True, tag="allowed"):
     """
 
     token: int
-    keep: bool
-    take_over: bool
+    keep: bool  # Services may keep running.
+    take_over: bool  # Services may be started.
     why: str = ""
 
 

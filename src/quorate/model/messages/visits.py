@@ -26,7 +26,7 @@ TOKEN: Final = "token"
 
 
 class Judge(msgspec.Struct, frozen=True, kw_only=True, tag="judge"):
-    """Identify the user to whom `proof` belongs. The data is a `Judged`."""
+    """Identify the user to whom `proof` belongs. The data is an `AuthenticatedUser`."""
 
     serial: int = 0
     proof: str
@@ -40,7 +40,7 @@ class CheckLink(msgspec.Struct, frozen=True, kw_only=True, tag="look"):
 
 
 class Enter(msgspec.Struct, frozen=True, kw_only=True, tag="enter"):
-    """Use the login link with this code to open a session. The data is an `Entered`."""
+    """Use the login link with this code to open a session. The data is a `NewSession`."""
 
     serial: int = 0
     code: str
@@ -49,7 +49,7 @@ class Enter(msgspec.Struct, frozen=True, kw_only=True, tag="enter"):
 class OnDuty(msgspec.Struct, frozen=True, kw_only=True, tag="on-duty"):
     """Check whether this link belongs to an alert. The data is a `model/state/console.Duty`.
 
-    If `incident` names the alert's incident, a session is opened, and the data is an `Entered`.
+    If `incident` names the alert's incident, a session is opened, and the data is a `NewSession`.
     """
 
     serial: int = 0

@@ -3,8 +3,8 @@ runs on each node.
 
 Each node counts as one that left with services running (docs/decisions/0260), until its new cluster software has
 started. The services are then found where they run, and none is started elsewhere meanwhile. A node that has not
-switched its software yet is not heard, and must not be fenced for that. So startup fencing is paused together with
-resource management (`PAUSED`).
+switched its software yet cannot be reached by quorate, and must not be fenced for that. So startup fencing is paused
+together with resource management (`PAUSE_OPTIONS`).
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ _OFFLINE_STATE = (("in_ccm", "false"), ("crmd", "offline"), ("join", "down"), ("
 
 
 def first_cib(former: Cib, members: Sequence[Member], *, cluster: str, version: str, engine: str) -> Cib:
-    """Return the cluster's first CIB, based on Pacemaker's. `former` is not modified."""
+    """Return the cluster's first CIB, based on Pacemaker's. `pacemaker_cib` is not modified."""
     cib = former.copy()
     for step in move_operations(cib):
         apply(cib, step)

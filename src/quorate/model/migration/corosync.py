@@ -61,7 +61,7 @@ def convert(
     target: str,
     extra_keys: Mapping[str, str] | None = None,
 ) -> Imported:
-    """Convert a corosync.conf into a quorate.toml. Raises CannotImport.
+    """Convert a corosync.conf into a quorate.toml. Raises MigrationError.
 
     `node` is the node that the file is for. `cluster` is the name to use if corosync.conf has none. `extra_keys` are
     further keys for the top of the file.

@@ -51,7 +51,8 @@ class _RawNode(msgspec.Struct, kw_only=True):
 
 
 def members_of(root: Section, known: KnownMembers) -> tuple[list[Member], list[Difference]]:
-    """Return the nodes of a corosync.conf, sorted by ID, and the differences that concern them. Raises CannotImport."""
+    """Return the nodes of a corosync.conf, sorted by ID, and the differences that concern them. Raises MigrationError.
+    """
     raw_nodes = list(_from_nodelist(root)) or list(_from_interfaces(root, known))
     if not raw_nodes:
         raise CannotImport(say("migration.no-nodes", file=known.source))

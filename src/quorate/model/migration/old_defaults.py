@@ -1,6 +1,6 @@
 """Convert the resource and operation defaults that old configurations keep among the cluster options.
 
-Schemas before pacemaker-3.0 allow them there. They count as `parse_rsc_defaults` or `op_defaults`, unless that section
+Schemas before pacemaker-3.0 allow them there. They count as `rsc_defaults` or `op_defaults`, unless that section
 already has the default. Source: what Pacemaker 2 makes of such a configuration when it reads it.
 """
 
@@ -44,7 +44,7 @@ def old_defaults(root: etree._Element) -> dict[str, dict[str, str]]:
 
 
 def old_sets(root: etree._Element, section: str) -> list[etree._Element]:
-    """Return the old defaults as an additional set of `parse_rsc_defaults` or `op_defaults`, for code that reads those
+    """Return the old defaults as an additional set of `rsc_defaults` or `op_defaults`, for code that reads those
     sections.
     """
     pairs = old_defaults(root).get(section)

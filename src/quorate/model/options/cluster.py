@@ -353,7 +353,7 @@ WITHOUT_EFFECT: dict[str, str] = {
     "pe-warn-series-max": "all inputs of the scheduler are kept in one series; set pe-input-series-max",
     "stonith-max-attempts": "a fencing that is needed is never given up; the pause between attempts grows to a minute",
 }
-SILENT = frozenset({"last-lrm-refresh"})  # tools set this automatically, so it gets no warning
+SILENT = frozenset({"last-lrm-refresh"})  # Tools set this option automatically, so it gets no warning.
 _ALIASES = {
     "fencing-max-attempts": "stonith-max-attempts",
     "fencing-reaction": "fence-reaction",

@@ -229,7 +229,8 @@ def _message_without_location(report: Diagnostic) -> Said:
 # Truncated numbers. As in Pacemaker, only the leading digits are read: 1.000 and 1,000 count as 1, and 1.5s is one
 # second.
 
-_NUMBER = lazy_pattern(r"\s*+([+-]?\d++)(?:\.0{0,2})?+\s*+(.*\S|)\s*+")  # 5.0 is 5, whoever reads it
+# 5.0 is not reported, because truncation does not change it.
+_NUMBER = lazy_pattern(r"\s*+([+-]?\d++)(?:\.0{0,2})?+\s*+(.*\S|)\s*+")
 _TIME = lazy_pattern(r"\s*(\d+)[.,](?!0{0,2}(?:\D|$))\d++\s*+([a-z]*+)\s*+", re.IGNORECASE)
 _NUMERIC_KINDS = (ValueKind.INTEGER, ValueKind.SCORE, ValueKind.PERCENTAGE)
 _OPTIONS_BY_SET_TAG = {"cluster_property_set": CLUSTER, "meta_attributes": RESOURCE | OPERATION}

@@ -12,7 +12,7 @@ from quorate.model.time import parse_interval_ms
 from quorate.model.values import INFINITY, boolean, clamp, parse_integer
 from quorate.model.words import SaidError
 
-ANY = -(1 << 62)  # use as `minimum` if negative values are meaningful
+ANY = -(1 << 62)  # Use this as `minimum` if negative values are meaningful.
 _INFINITIES = {"INFINITY": INFINITY, "+INFINITY": INFINITY, "-INFINITY": -INFINITY}
 
 OptionValue = bool | int | str | None
@@ -48,7 +48,7 @@ class Option(msgspec.Struct, frozen=True, kw_only=True):
     newer: tuple[str, ...] = ()  # aliases that take precedence over `name`
     older: tuple[str, ...] = ()  # aliases that apply only if neither `name` nor a newer alias is set
     minimum: int | None = None
-    is_exact: bool = False  # keywords are case-sensitive
+    is_exact: bool = False  # Applies to keywords.
     otherwise: str | None = None  # the value that replaces an invalid one; None means the default
     advanced: bool = False
     generated: bool = False  # written by the cluster; a user's value is overwritten

@@ -6,7 +6,7 @@ This module decides:
 - Which pairs apply. Sets are ordered by score, and date rules are evaluated at the given time.
 - Which of an option's names takes precedence.
 - How unusual values are read. A keyword in another case, or a synonym, is accepted. An invalid value is replaced by the
-  default, as in Pacemaker, and is returned as a `Doubt`, which crm_verify, `quorate doctor` and the log report.
+  default, as in Pacemaker, and is returned as an `InvalidOption`, which crm_verify, `quorate doctor` and the log report.
 
 Each field of `ClusterOptions` corresponds to a row of the table in `cluster`. Its name has underscores, and ends in
 `_ms` if it is a time.
@@ -67,7 +67,7 @@ class ClusterOptions(msgspec.Struct, frozen=True, kw_only=True):
     stonith_action: str
     stonith_timeout_ms: int
     stonith_watchdog_timeout_ms: int
-    # the default is for recordings from releases without this option
+    # The default is needed to replay recordings from releases without this option.
     failover_time_ms: int | str = "clean-stop"
     concurrent_fencing: bool
     startup_fencing: bool
@@ -86,8 +86,10 @@ class ClusterOptions(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_undefended(self) -> bool:
-        """Return whether two nodes have neither fencing nor an arbiter. Resources that must not run twice are then not
-        started.
+        """Return whether the cluster has neither fencing nor an arbiter (external tie-breaker) to prevent a split
+        brain.
+
+        Resources that must not run twice are then not started.
         """
         return not self.stonith_enabled and self.two_nodes_without_defence == "refused"
 
@@ -116,7 +118,7 @@ class Reading(msgspec.Struct, frozen=True, kw_only=True):
 
     options: ClusterOptions
     given: dict[str, str]  # the text of each option that is set to a valid value, by its name in the table
-    doubts: tuple[Doubt, ...] = ()  # the options that have invalid values
+    doubts: tuple[Doubt, ...] = ()
     has_rules: bool = False
     next_change: int | None = None  # the wall-clock second from which a date rule may change the result
     problems: tuple[Said, ...] = ()  # messages about rules that could not be understood

@@ -31,7 +31,8 @@ CharSteps = tuple[CharStep, ...]
 
 
 class _StateSet:
-    """A DFA state: the NFA states reached after some characters, and the kind of the last character (`before`)."""
+    """A DFA state: the NFA states reached after some characters, and the kind of the last character (`previous_kind`).
+    """
 
     __slots__ = ("before", "next", "closures", "states")
 

@@ -138,7 +138,7 @@ def char_kind(char: str) -> int:
 
 
 def anchor_matches(anchor: str, before: int, after: int) -> bool:
-    """Return whether an anchor matches between two characters of the kinds `before` and `after`."""
+    """Return whether an anchor matches between two characters of the given kinds (EDGE, WORD or OTHER)."""
     match anchor:
         case "^":
             return before == EDGE

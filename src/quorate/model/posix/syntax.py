@@ -20,7 +20,8 @@ from quorate.model.words import SaidError
 
 DEPTH_MAX = 50  # nested parentheses, or stacked repetition operators
 COUNT_DIGITS_MAX = 5
-CHARACTERS_MAX = 32_768  # the length of a pattern; parsing it blocks the manager
+# The maximum length of a pattern, because parsing blocks the manager (quorate's main daemon).
+CHARACTERS_MAX = 32_768
 _LAST_CHAR = "\U0010ffff"
 
 Ranges = tuple[tuple[str, str], ...]
@@ -81,7 +82,7 @@ class Alternatives(msgspec.Struct, frozen=True):
 
 
 class Repeat(msgspec.Struct, frozen=True):
-    """A repeated part of a pattern. `most` is None if there is no upper bound."""
+    """A repeated part of a pattern. `max_count` is None if there is no upper bound."""
 
     body: Node
     least: int

@@ -126,7 +126,7 @@ def _version_key(text: str) -> list[int]:
 
 
 def _compare_values(left: str | None, right: str | None, kind: str) -> int:
-    """Return -1, 0 or 1. If a value is not of the type `kind`, the two are compared as strings."""
+    """Return -1, 0 or 1. If a value is not of the type `value_type`, the two are compared as strings."""
     if left is None or right is None:
         return (left is not None) - (right is not None)
     if kind in ("integer", "number"):
@@ -343,6 +343,7 @@ class PairSets:
 
     def __init__(self, blocks: Iterable[etree._Element], resolve: Resolve, first_id: str | None = None) -> None:
         """Parse and sort the sets. The set with the id `first_id` takes precedence over all others."""
+        # Each entry is (0 for the set `first_id` and else 1, negated score, set ID, rules, pairs).
         self.sets: list[tuple[int, int, str, list[etree._Element], list[tuple[str, str]]]] = []
         self.has_rules = False
         for block in blocks:
@@ -369,7 +370,7 @@ class PairSets:
             self.sets.sort(key=lambda entry: entry[:2])
 
     def apply(self, into: dict[str, str], context: RuleInput | None, overwrite: bool = False) -> None:
-        """Add the pairs that apply to `into`. Existing entries are kept unless `overwrite` is set.
+        """Add the pairs that apply to `values`. Existing entries are kept unless `overwrite` is set.
 
         If `context` is None, sets that have rules are skipped.
         """

@@ -19,7 +19,7 @@ from quorate.model.zones import Zone
 
 LOOKAHEAD_DAYS = 40  # if there is no change within this time, the search is repeated then
 _RANGE = lazy_pattern(r"^(\d*)(?:(-)(\d*))?$")
-# name, length in seconds, highest value
+# The time-of-day fields, as (name, length in seconds, highest value).
 _CLOCK = (("hours", 3600, 23), ("minutes", 60, 59), ("seconds", 1, 59))
 _DAY_FIELDS = ("years", "months", "monthdays", "yeardays", "weekyears", "weeks", "weekdays", "moon")
 _FIELDS = frozenset((*_DAY_FIELDS, *(name for name, _, _ in _CLOCK)))

@@ -226,7 +226,7 @@ def pack_settings(agreed: Agreed) -> bytes:
 
 
 def unpack_settings(data: bytes) -> Agreed | None:
-    """Return the settings in the contents of the file, or None if it is corrupt. Raises NewerFormat."""
+    """Return the settings in the contents of the file, or None if it is corrupt. Raises NewerFormatError."""
     head = _HEAD.match(data)
     if head is None:
         return None

@@ -1,9 +1,10 @@
-"""The changes that commands make to the cluster-wide settings. Each public function takes the current `Agreed` and
-returns the next one.
+"""The changes that commands make to the cluster-wide settings. Each public function takes the current settings
+(`Agreed`) and returns the next ones.
 
-This module decides the side effects of a change (adding a third node or a voting arbiter disables `two_node`), assigns
-node ids and link numbers, and words the errors for impossible changes. The module `raw` validates the result by the
-rules of quorate.toml.
+This module decides the side effects of a change (adding a third node or a voting arbiter, which is an external
+tie-breaker, disables `two_node`), assigns node IDs and link numbers, and words the errors for impossible changes. It
+works on the settings as plain TOML values (`Raw`), and the module `raw` validates the result by the rules of
+quorate.toml.
 
 `peer_requests` checks whether the machines match the new settings, and `core` decides when they take effect.
 """

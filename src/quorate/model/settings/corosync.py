@@ -198,7 +198,7 @@ def interface_lines(
 ) -> list[str]:
     """Return the lines of a link's `interface` section.
 
-    `existing` has the values that the file already has for the link. A user's ping settings are kept if they are
+    `existing_values` has the values that the file already has for the link. A user's ping settings are kept if they are
     adequate.
     """
     custom_pings = {key: value for key, value in existing.items() if key.startswith(("knet_ping_", "knet_pong_"))}

@@ -32,7 +32,7 @@ class ReloadPlan(msgspec.Struct, frozen=True):
 
 
 def plan(text: str, present: Settings, following: Settings) -> ReloadPlan:
-    """Plan the reloads from the corosync.conf `text` to one for the `following` settings.
+    """Plan the reloads from the corosync.conf `text` to one for the `target` settings.
 
     Raises ConfError if the text is invalid, and SaidError if Corosync cannot support the settings.
     """

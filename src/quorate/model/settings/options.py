@@ -48,7 +48,7 @@ class SettingsKey(msgspec.Struct, frozen=True, kw_only=True):
     table: str  # "" for a top-level key, otherwise one of `TABLES`
     name: str
     kind: SettingType
-    text: str  # the description for the reference page
+    text: str  # For the reference page.
     default: Any = None
     required: bool = False
     shared: bool = False  # a top-level key that is the same on all nodes

@@ -61,7 +61,7 @@ def _own_name(present: Settings, agreed: Agreed) -> str:
 
 
 def _is_correct(text: str, present: Settings, agreed: Agreed) -> bool:
-    """Return whether `text` parses to the agreed settings plus the node-local ones of `present`."""
+    """Return whether `text` parses to the agreed settings plus the node-local ones of `current`."""
     try:
         parsed = Settings.parse(text, "")
     except SettingsError:
@@ -180,7 +180,8 @@ def _gap(text: str) -> str:
 def _set_values(
     block: _Block, pick: Callable[[TOMLDocument], Any], name: str, values: Raw, optional: Sequence[str] = ()
 ) -> None:
-    """Set values in a block, touching only those that differ. Keys in `optional` are not added if they are absent."""
+    """Set values in a block, touching only those that differ. Keys in `optional_keys` are not added if they are absent.
+    """
     import tomlkit
 
     document = tomlkit.parse(block.text)

@@ -4,8 +4,8 @@ They are stored as secrets of pseudo-resources, and the peer RPC service replica
 real resources. No CIB resource can have ":" in its name, so none can access them. Of two values, the one with the
 higher version wins.
 
-`Book` is the credential registry that a node's console process receives. It has the token hashes and the session
-signing key, but never the key of the certificate authority.
+`CredentialRegistry` is what a node's console process receives. It has the token hashes and the session signing key, but
+never the key of the certificate authority.
 """
 
 from __future__ import annotations
@@ -85,7 +85,7 @@ class Book(msgspec.Struct, frozen=True, kw_only=True):
     key: str = ""  # the session signing key
     url: str = ""  # the URL at which others reach this node's console; "" if they cannot
     tokens: tuple[Token, ...] = ()
-    closed: dict[str, int] = {}  # `Closed.at` for each user whose sessions were revoked
+    closed: dict[str, int] = {}  # `SessionRevocation.at` for each user whose sessions were revoked.
 
 
 def tokens_of(secrets: Iterable[Secret]) -> tuple[Token, ...]:

@@ -56,7 +56,7 @@ class Drill(msgspec.Struct, frozen=True, kw_only=True):
     id: str
     service: str
     at: int
-    by: str  # the user who ran it
+    by: str  # The user who ran it.
     is_hard: bool  # the active node's power was cut
     version: str  # of the configuration: "admin_epoch.epoch.num_updates"
     steps: tuple[DrillStep, ...] = ()
@@ -90,7 +90,7 @@ class DrillRecord(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class KeepDrills(msgspec.Struct, frozen=True, kw_only=True, tag="keep-drills"):
-    """A peer RPC request that makes each node merge `news` into its file. The reply is True."""
+    """A peer RPC request that makes each node merge `updates` into its file. The reply is True."""
 
     news: DrillRecord
 

@@ -28,7 +28,7 @@ class ActionStats(msgspec.Struct, frozen=True, kw_only=True):
 
 
 Durations = Mapping[str, ActionStats]
-"""By `key`."""
+"""The statistics by `action_key`."""
 
 _decoder = msgspec.json.Decoder(dict[str, ActionStats])
 

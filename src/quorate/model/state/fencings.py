@@ -50,7 +50,9 @@ def parse(data: bytes) -> dict[str, FencingAttempts] | None:
 def merge_attempts(
     record: Mapping[str, FencingAttempts], target: str, later: FencingAttempts
 ) -> dict[str, FencingAttempts]:
-    """Return the record with `later` merged in for `target`. The more recent success and the more recent failure win."""
+    """Return the record with `attempts` merged in for `target`. The more recent success and the more recent failure
+    win.
+    """
     before = record.get(target, FencingAttempts())
     last_success, last_failure = (
         max(before, later, key=lambda t: t.worked_at),

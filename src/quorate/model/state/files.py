@@ -57,13 +57,14 @@ class Promise(msgspec.Struct, frozen=True, kw_only=True):
     generation: int = 0  # the current generation when this was written
     journal_bytes: int = 0  # the length of the journal when this was written
     dirty: bool = False  # the stored state has changes that were never committed
-    forked: str = ""  # the name of the fork, if the stored state is one
+    # The name of the fork (a saved configuration that diverged from the cluster's), if the stored state is one.
+    forked: str = ""
 
 
 class JournalContents(msgspec.Struct, frozen=True, kw_only=True):
     """The valid part of a journal file."""
 
-    base: Position
+    base: Position  # The position that the journal follows.
     records: tuple[tuple[Position, bytes], ...]
     valid_bytes: int
     file_bytes: int

@@ -45,7 +45,7 @@ Reaches = tuple[Reach, ...]
 
 
 def with_change(reaches: Reaches, position: Position, request: str) -> Reaches:
-    """Return the reaches after the change with the id `request`, which led to `position`."""
+    """Return the lineages after the change with the ID `request`, which led to `position`."""
     if reaches and reaches[-1].lineage == position.lineage:
         return (*reaches[:-1], Reach(position.lineage, reaches[-1].first, position.index))
     mark = hashlib.blake2b(request.encode(), digest_size=8).hexdigest()
@@ -91,7 +91,7 @@ def format_reaches_comment(reaches: Reaches) -> bytes:
 
 
 def parse_reaches_comment(document: bytes) -> Reaches:
-    """Return the reaches from the comment in a stored configuration, or () if an earlier release wrote it."""
+    """Return the lineages from the comment in a stored configuration, or () if an earlier release wrote it."""
     start = document.rfind(b"<!-- quorate-lineages")
     match = _COMMENT.fullmatch(document, start) if start >= 0 else None
     if match is None:
@@ -123,7 +123,7 @@ class HistorySnapshot(msgspec.Struct, frozen=True, kw_only=True, tag="whole"):
     # The `entries.Change` that led to it, without its XML. It is b"" if the configuration came from another node or was
     # found at start-up.
     change: bytes = b""
-    # the name of the fork as which this node's own configuration was saved when this one replaced it
+    # If this configuration replaced the node's own, the name of the fork as which that was saved.
     fork: str = ""
 
 
@@ -135,7 +135,7 @@ class HistoryStep(msgspec.Struct, frozen=True, kw_only=True, tag="step"):
 
 
 class Unreadable(msgspec.Struct, frozen=True):
-    """A placeholder for a record that cannot be read. `why` is the reason, worded as the end of a sentence."""
+    """A placeholder for a record that cannot be read. `reason` is worded as the end of a sentence."""
 
     why: Sentence
 
@@ -211,7 +211,7 @@ class LossNote(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class TakeFork(msgspec.Struct, frozen=True, kw_only=True, tag="take-fork"):
-    """A peer RPC request for the fork `name`, which the user `by` is reviewing. The reply is `Fork` or None."""
+    """A peer RPC request for the fork `name`, which `reviewer` is reviewing. The reply is `Fork` or None."""
 
     name: str
     by: str

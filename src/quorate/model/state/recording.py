@@ -1,8 +1,9 @@
-"""The file format of a recording, which holds the inputs of a node's manager so that they can be replayed.
+"""The file format of a recording, which holds the inputs of a node's manager (quorate's main daemon) so that they can
+be replayed.
 
-A file is one compressed stream, divided into frames with checksums. The first frame is the `Opening`. Each later frame
-holds about a second of inputs. `host/manager/recorder` writes the files, and `analysis/replay` and the report read
-them. This module does no I/O, and `core/recording` defines the contents of the frames.
+A file is one compressed stream, divided into frames with checksums. The first frame is the `RecordingHeader`. Each
+later frame holds about a second of inputs. `host/manager/recorder` writes the files, and `analysis/replay` and the
+report read them. This module does no I/O, and `core/recording` defines the contents of the frames.
 """
 
 from __future__ import annotations
@@ -63,7 +64,7 @@ class Frames:
 
 
 def decode_recording(data: bytes) -> tuple[Opening, Iterator[bytes]]:
-    """Return the opening of a file and an iterator over its other frames.
+    """Return the header of a file and an iterator over its other frames.
 
     Raises RecordingError. The iterator can raise it too, and the frames before that point are valid.
     """

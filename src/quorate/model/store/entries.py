@@ -43,7 +43,8 @@ class KeyValue(msgspec.Struct, frozen=True, array_like=True):
     changed: int  # the revision of its last change
     version: int  # counts the changes since its creation
     lease: int = 0
-    is_won: bool = False  # it has a lease, and was created by a transaction that required it to be absent
+    # The key has a lease, and was created by a transaction that required it to be absent (as a leader key is).
+    is_won: bool = False
 
 
 class Event(msgspec.Struct, frozen=True, array_like=True):
@@ -149,9 +150,9 @@ def is_within(key: bytes, start: bytes, end: bytes) -> bool:
     return key == start if not end else key >= start and (end == b"\0" or key < end)
 
 
-# The store's on-disk state: the values, the log that follows them, and the in-sync replica set. The replica set (stored
-# as `crew`) consists of the disks that must have every acknowledged change. A disk has its own identity: it stays the
-# same when the node is renamed, and changes when the disk is replaced.
+# The store's on-disk state: the values, the log that follows them, and the in-sync replica set. The replica set
+# consists of the disks that must have every acknowledged change. A disk has its own identity: it stays the same when
+# the node is renamed, and changes when the disk is replaced.
 
 
 class ReplicaSet(msgspec.Struct, frozen=True, array_like=True):

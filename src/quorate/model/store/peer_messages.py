@@ -1,10 +1,11 @@
-"""The messages between the key-value store's processes on its two nodes. The engine delivers them in total order.
+"""The messages between the key-value store's processes on its two nodes. The engine (the membership and messaging
+layer) delivers them in total order.
 
 Each message names the view (the membership) in which it was sent. If the engine delivers it in the next view, it is
 ignored.
 
-When the nodes meet, the *source* sends its state to the *joiner*. The fields named `crew` hold the in-sync replica set:
-the disks that must have every acknowledged change.
+When the nodes connect, the *source* sends its state to the *joiner*. The in-sync *replica set* consists of the disks
+that must have every acknowledged change.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ class StoreHello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     disk: str
     cluster: int
     crew: ReplicaSet
-    length: int
+    length: int  # The number of entries in its log.
     digest: int
     is_unbroken: bool  # in this boot, the node has had the whole state and a replica set of both disks
     held_for_off: str = ""  # a boot of the other node that this node considers to be powered off

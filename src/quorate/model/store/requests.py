@@ -19,7 +19,7 @@ from .entries import Delete, Event, KeyValue, Put, Refill, Transaction
 from .won import DISABLED
 
 SOCKET_NAME = "store.sock"
-# The socket for the etcd gateway process. It gives access only to keys that begin with `PUBLIC`.
+# The socket for the etcd gateway process. It gives access only to keys that begin with `PUBLIC_PREFIX`.
 ETCD_SOCKET_NAME = "store-etcd.sock"
 ETCD_VERSION = "3.4.0"  # the version that the gateway reports; from this one on, Patroni uses the prefix /v3
 ETCD_USER = "quorate-store"  # the gateway runs as this user, if it exists
@@ -43,6 +43,7 @@ class Read(msgspec.Struct, frozen=True, tag="read"):
 
 
 class Grant(msgspec.Struct, frozen=True, tag="grant"):
+    """A request for a new lease."""
     ttl_ms: int
 
 
@@ -164,7 +165,7 @@ class Held(msgspec.Struct, frozen=True, tag="held"):
 
 
 class Unavailable(msgspec.Struct, frozen=True, tag="unavailable"):
-    """The reply that a request cannot be served now. The store's process may fill in `about` and `because`."""
+    """The reply that a request cannot be served now. The store's process may fill in `about` and `waiting_for`."""
 
     code: str  # the reason: a code from the table `store` in `model.words`
     may_count: bool = False  # the change may still take effect

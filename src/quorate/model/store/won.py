@@ -34,7 +34,7 @@ class Won(msgspec.Struct, frozen=True):
 
     keys: int = 0  # the number of keys that programs have won
     claims: int = 0  # 1 if there are any claims; their number says nothing about their importance
-    why: str = ""  # why the store accepts no changes, if that is one of `LASTING`
+    why: str = ""  # Why the store accepts no changes, if that is one of `PERSISTENT_REASONS`.
     other: str = ""  # the other node of the store
 
 

@@ -18,8 +18,8 @@ from quorate.model.words.english.reports import SENTENCES
 def format_report(code: str, fields: Mapping[str, Said], *, whole: bool = True) -> str:
     """Return the text of a report.
 
-    An empty field counts as absent when a template is chosen, unless no template fits otherwise. If `whole` is set, the
-    fields that the template does not use are appended.
+    An empty field counts as absent when a template is chosen, unless no template fits otherwise. If
+    `with_unused_fields` is set, the fields that the template does not use are appended.
     """
     texts = {name: in_words(value) for name, value in fields.items()}
     present = {name: value for name, value in texts.items() if value}

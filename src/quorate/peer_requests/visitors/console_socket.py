@@ -1,8 +1,9 @@
-"""The socket for the console's requests. Each is forwarded to the manager in the name of an authenticated user, or
-refused.
+"""The socket for the web console's requests. Each is forwarded to the manager (quorate's main daemon) in the name of an
+authenticated user, or refused.
 
-The manager lets root act in any user's name, and the peer RPC service runs as root. The permissions of the socket's
-directory keep everyone but the console out.
+The manager lets root act in any user's name, and the peer RPC service, in which this module runs, runs as root. The
+permissions of the socket's directory keep everyone but the console out. A `proof` is the user's credential (a session
+cookie or an API token), and its *scope* (read, operate or configure) limits what the user may request.
 
 Users cannot starve each other: each may have `REQUESTS_MAX` requests of each type in flight, each on its own connection
 to the manager. So programs that wait for the cluster do not block a fencing request, even of the same user.
@@ -98,12 +99,12 @@ def _check_operate_patch(document: bytes, patch: bytes, now: int) -> tuple[int, 
     try:
         source = parse_fragment(patch).find("version/source")
     except CibError as error:
-        return ExitCode.DATAERR, f"This is no patch: {error}"
+        return ExitCode.DATAERR, f"This is not a valid patch: {error}"
     if source is None or any(source.get(name) != cib.root.get(name) for name in ("admin_epoch", "epoch")):
-        return ExitCode.OLD, "The configuration has changed since"
+        return ExitCode.OLD, "The configuration has changed in the meantime"
     _install_operate_acls(cib)
     if not acl.is_restricted(cib, _ACL_USER, now):
-        return ExitCode.SOFTWARE, "The scope operate cannot be judged with these options"
+        return ExitCode.SOFTWARE, "The scope operate cannot be checked with these options"
     request = protocol.CibChange(serial=0, request="", kind="patch", xml=patch)
     entry = entries.Change(request="", origin="", client="console", user=_ACL_USER, kind="patch", xml=patch, at=now)
     refusal = changes.refusal(cib, request, _ACL_USER, (), now) or changes.settled(cib, entry)
@@ -189,7 +190,7 @@ class ConsoleSocket:
         """
         length = await frames.read_length(reader, REQUEST_BYTES_MAX)
         if length > SMALL_BYTES and self._held_bytes + length > HELD_BYTES_MAX:
-            raise OSError("too much at once")
+            raise OSError("too much request data in flight")
         self._held_bytes += length
         try:
             return visits.decode(await reader.readexactly(length)), length
@@ -212,7 +213,7 @@ class ConsoleSocket:
         except Exception as error:  # Nothing that the console sends may crash this process.
             self._report_error(f"a request of the console: {type(error).__name__}: {error}")
             await _send(
-                writer, _reply(request, RC_INTERNAL, "The courier of this node has made a mistake. The log says more.")
+                writer, _reply(request, RC_INTERNAL, "The peer RPC service of this node had an internal error. See the log for details.")
             )
         finally:
             # The manager's connection has ended, so the console must reconnect.
@@ -236,7 +237,7 @@ class ConsoleSocket:
 
     async def _dispatch(self, request: visits.Request, writer: asyncio.StreamWriter) -> None:
         if not CONSOLE_BACKEND.allows(Role.SERVICE, request):
-            raise Refused("not-signed-in", "Only a visitor may ask for this, and none has proved who he is")
+            raise Refused("not-signed-in", "This request requires a signed-in user")
         match request:
             case visits.For():
                 await self._serve_user_request(request, writer)
@@ -315,7 +316,7 @@ class ConsoleSocket:
             await self._ask_manager(protocol.CibQuery(serial=1, user=CONSOLE_USER, client=CLIENT))
         )
         if not isinstance(answer, protocol.Reply) or answer.rc or not isinstance(answer.data, bytes):
-            raise Refused("disconnect", "The manager does not tell the configuration", RC_SILENT)
+            raise Refused("disconnect", "The manager did not return the configuration", RC_SILENT)
         rc, problem = await asyncio.to_thread(_check_operate_patch, answer.data, patch, clock.wall())
         if rc:
             raise Refused("scope", problem, rc)

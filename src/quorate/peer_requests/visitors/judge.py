@@ -1,5 +1,8 @@
-"""Authenticates console users by the credential that their browser or program sends: a token, a session, or the signed
-link in an alert.
+"""Authenticates web console users by the credential (`proof`) that their browser or program sends: an API token, a
+session, or the signed link in an alert.
+
+It runs in the peer RPC service as root, where `console_socket` and `login_socket` use it. A session starts from a
+one-time login link, or from an alert's link, in which case it may see only that incident.
 """
 
 from __future__ import annotations
@@ -38,7 +41,7 @@ from .sessions import Codes, RevokedSessions, Session
 
 
 FRESH_NS = 2 * SECOND  # The directory service is asked at most this often per user.
-FALLBACK_NS = 3600 * SECOND  # How long cached groups are used while the directory service is silent.
+FALLBACK_NS = 3600 * SECOND  # How long cached groups are used while the directory service does not answer.
 DIRECTORY_SECONDS = 5.0
 CACHED_USER_SECONDS = 0.5  # The shorter timeout for a user who is in the cache.
 _CACHE_MAX = 1_000
@@ -212,7 +215,7 @@ class Authenticator:
         return f"link {token_hash(request.link)}" if is_ours else ""
 
     def invite(self, user: str, scope: Scope, by: str) -> str:
-        """Return the code of a new login link for `user`, requested by `by`."""
+        """Return the code of a new login link for `user`."""
         self.registry()
         return self._codes.make(user, scope, self.now(), by)
 

@@ -74,7 +74,7 @@ class LoginSocket:
         user = request.user or caller
         if not is_trusted and user != caller:
             return Opened(
-                rc=RC_PERMISSION, problem=f"{caller} may open the console for himself only; root may for everybody"
+                rc=RC_PERMISSION, problem=f"{caller} may open the console only for their own account; root may do so for any user"
             )
         if not self._authenticator.registry().key:
             return Opened(
@@ -83,7 +83,7 @@ class LoginSocket:
         try:
             base, fingerprint, authority = self._url_and_fingerprints()
         except (OSError, ValueError) as error:
-            return Opened(rc=RC_UNAVAILABLE, problem=f"the console does not listen yet: {error}")
+            return Opened(rc=RC_UNAVAILABLE, problem=f"the console is not listening yet: {error}")
         url = f"{base}/enter?code={self._authenticator.invite(user, request.scope, caller)}"
         return Opened(url=url, user=user, fingerprint=fingerprint, authority=authority)
 

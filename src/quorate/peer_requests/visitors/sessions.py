@@ -43,7 +43,8 @@ class Session(msgspec.Struct, frozen=True, kw_only=True):
     incident: str = ""
     node: str = ""
     closed_at: int | None = (
-        None  # The user's `Closed.at` when the session began, or 0. None in a session from an earlier release.
+        # The user's `SessionRevocation.at` when the session began, or 0. None in a session from an earlier release.
+        None
     )
 
 
@@ -113,7 +114,7 @@ class RevokedSessions:
         try:
             self._write({session: ends_at})
         except OSError as error:
-            self._report_error(f"who left the console may come back after its next start: {error.strerror}")
+            self._report_error(f"sessions that were logged out of the console may become valid again after its next restart: {error.strerror}")
 
     def _read(self, now: int) -> None:
         lines = os.pread(self._fd, os.fstat(self._fd).st_size, 0).decode("ascii", "replace").splitlines()
@@ -137,7 +138,7 @@ CODES_MAX = 64  # Per requester.
 
 
 class Invitation(msgspec.Struct, frozen=True, kw_only=True):
-    """What a login link grants. `user` may log in with it, and `by` is the user who requested it."""
+    """What a login link grants. `user` may log in with it, and `requester` is the user who requested it."""
 
     user: str
     scope: Scope
@@ -155,7 +156,7 @@ class Codes:
         self._used: dict[str, Invitation] = {}
 
     def make(self, user: str, scope: Scope, now: int, by: str) -> str:
-        """Create the code for a login link. If the requester `by` already has `CODES_MAX`, their oldest one becomes
+        """Create the code for a login link. If `requester` already has `CODES_MAX` codes, their oldest one becomes
         invalid.
         """
         self._drop_expired(now)

@@ -28,7 +28,7 @@ class Bug(msgspec.Struct, frozen=True, kw_only=True):
     text: str  # Its description.
     plant: Plant  # Returns the patches.
     acts: tuple[str, ...] = ()  # The scenarios that expose it quickly.
-    pieces: tuple[str, ...] = ()  # The parts that the configuration needs for that.
+    pieces: tuple[str, ...] = ()  # The optional parts that the simulated configuration needs to expose it.
 
 
 def register(bugs: dict[str, Bug], text: str, acts: str = "", pieces: str = "") -> Callable[[Plant], Plant]:
@@ -178,7 +178,7 @@ def parse_options(
     parser = argparse.ArgumentParser(prog=f"quorate simulate {command}", description=description)
     parser.add_argument("--seeds", type=int, default=100, metavar="N", help="how many seeds (default 100)")
     parser.add_argument("--first", type=int, default=1, metavar="SEED", help="the first seed (default 1)")
-    parser.add_argument("--acts", default="", help="only these: " + ", ".join(acts))
+    parser.add_argument("--acts", default="", help="run only these scenarios: " + ", ".join(acts))
     parser.add_argument(
         "--replay", type=int, metavar="SEED", help="run one seed; a violation is printed with its trace"
     )
@@ -186,16 +186,16 @@ def parse_options(
         "--trace", type=int, default=60, metavar="LINES", help="lines of trace for a violation (default 60)"
     )
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1, help="processes (default: one for each core)")
-    parser.add_argument("--mutants", action="store_true", help="plant each known bug in turn; every one must be caught")
-    parser.add_argument("--mutant", default="", help="plant this bug: " + ", ".join(bugs))
+    parser.add_argument("--mutants", action="store_true", help="apply each known bug (mutant) in turn; every one must be caught")
+    parser.add_argument("--mutant", default="", help="apply this bug (mutant): " + ", ".join(bugs))
     options = parser.parse_args(arguments)
     kinds = tuple(kind for kind in options.acts.split(",") if kind)
     if unknown := [kind for kind in kinds if kind not in acts]:
-        parser.error(f"--acts {options.acts}: there is no {', '.join(unknown)}; there are {', '.join(acts)}")
+        parser.error(f"--acts {options.acts}: there is no {', '.join(unknown)}; choose from {', '.join(acts)}")
     if options.seeds < 1 and options.replay is None:
-        parser.error(f"--seeds {options.seeds}: nothing would be run; give a number from 1")
+        parser.error(f"--seeds {options.seeds}: nothing would be run; give a number of at least 1")
     if options.mutant and options.mutant not in bugs:
-        parser.error(f"--mutant {options.mutant}: there is none of this name; there are {', '.join(bugs)}")
+        parser.error(f"--mutant {options.mutant}: no such mutant; choose from {', '.join(bugs)}")
     return options, kinds
 
 
@@ -214,5 +214,5 @@ def run_mutants(bugs: Mapping[str, Bug], seeds: Sequence[int], hunt: Callable[[B
             else f"ESCAPED {len(seeds)} seeds  ({bug.text})"
         )
         print(f"{name:28} {summary}", flush=True)
-    print(f"{len(bugs) - escaped} of {len(bugs)} planted bugs caught, each within {len(seeds)} seeds")
+    print(f"{len(bugs) - escaped} of {len(bugs)} mutants caught, each within {len(seeds)} seeds")
     return 1 if escaped else 0

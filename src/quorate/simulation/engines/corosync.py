@@ -72,17 +72,17 @@ class _RingLog(msgspec.Struct):
 
 
 class _Daemon:
-    """The Corosync of one node. `known` is the group's membership as this node knows it."""
+    """The Corosync of one node. `group_members` is the group's membership as this node knows it."""
 
     def __init__(self, node: int) -> None:
         self.node = node
         self.highest_sequence = 0
         self.last_quorum_event_at = 0
-        self.forget()
+        self.forget()  # This also initializes the other attributes.
 
     def forget(self) -> None:
         self.ring: _RingLog | None = None
-        self.position = 0
+        self.position = 0  # The number of the ring's entries that this node has delivered.
         self.known: tuple[int, ...] = ()
         # The nodes that were in every ring with this one since the last synchronization.
         self.together: tuple[int, ...] = ()
@@ -107,7 +107,7 @@ class SimulatedCorosync:
         self._daemons: dict[int, _Daemon] = {}
         # A connected component that should become a ring -> since when.
         self._pending_rings: dict[tuple[int, ...], int] = {}
-        self._departed: tuple[int, ...] = ()
+        self._departed: tuple[int, ...] = ()  # The nodes whose Corosync has exited cleanly.
         world.after(token_ns // 20, self._scan)
 
     def add(self, node: Host) -> None:

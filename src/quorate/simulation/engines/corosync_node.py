@@ -2,11 +2,12 @@
 Corosync next to it.
 
 This module makes no cluster decisions. The node has three processes instead of two: Corosync (the model in `corosync`),
-the engine that is its client (`CorosyncGroup`, driven as `host/engine/corosync` does), and the manager.
+the engine that is its client (`CorosyncGroup`, driven as `host/engine/corosync` does), and the manager (the cluster
+resource manager).
 
 Each can be killed or stopped separately. A stopped engine receives Corosync's events when it resumes. A stopped
 Corosync blocks the engine at its next call. A killed Corosync is restarted by the supervisor, and the engine connects
-to it again.
+to it again. A process's `run` number changes with each restart, so that stale events are dropped.
 """
 
 from __future__ import annotations
@@ -62,7 +63,7 @@ class CorosyncSimulatedNode(SimulatedNode):
         self.corosync_process = SimulatedProcess()
         self._corosync = corosync
         self._token_ms = corosync.token_ns // MILLISECOND
-        self._client = 0
+        self._client = 0  # The number of the current CPG handle. Events for an older handle are dropped.
         self._is_connected = False
         self._stopped_at = 0
         self._join: group.Join | None = None

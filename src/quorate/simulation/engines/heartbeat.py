@@ -1,5 +1,5 @@
-"""Simulated nodes with quorate's own engine. Each runs the real `HeartbeatEngine`, and every packet crosses the
-simulated network.
+"""Simulated nodes with quorate's own engine (its membership and messaging layer, which replaces Corosync). Each runs
+the real `HeartbeatEngine`, and every packet crosses the simulated network.
 """
 
 from __future__ import annotations

@@ -42,14 +42,14 @@ class Host(Protocol):
 
 
 class _Entry(msgspec.Struct, frozen=True):
-    """One entry in a ring's total order. `kind` is "data", "join" or "leave". `run` identifies the run of the sender's
-    manager.
+    """One entry in a ring's total order. `kind` is "data", "join" or "leave". `manager_run` identifies the run of the
+    sender's manager process.
     """
 
     kind: str
     sender: int
     run: int = 0
-    token: int = 0
+    token: int = 0  # The sender's id for a submitted message.
     payload: bytes = b""
 
 
@@ -74,12 +74,14 @@ class _EngineState:
 
     def reset(self) -> None:
         self.ring: _Ring | None = None
-        self.position = 0
+        self.position = 0  # The number of the ring's entries that this node has delivered.
+        # The minor number of the view, which counts the joins and leaves of managers within one ring.
         self.minor = 0
         self.managers: dict[int, int] = {}  # Node -> manager run, as of this node's position in the order.
         self.queue: deque[_Entry] = deque()
         self.manager = 0  # The run of the manager that wants to be a member, or 0 for none.
-        self.renewers: set[int] = set()  # As in `OrderedDelivery`. Never iterated.
+        # The nodes whose heartbeats may renew this node's lease, as in `OrderedDelivery`. Never iterated.
+        self.renewers: set[int] = set()
         self.is_flowing = self.is_pumping = False
 
 
@@ -418,6 +420,7 @@ class Views:
         )
 
     def _most_of_one_ring(self, nodes: tuple[int, ...]) -> int:
+        """Return the largest number of these nodes that are in the same ring now."""
         rings = [id(ring) for node in nodes if (ring := self._engines[node].ring) is not None]
         return max((rings.count(ring) for ring in rings), default=0)
 

@@ -1,4 +1,8 @@
-"""Simulated faults on the nodes themselves: of their machines, their processes, their services and Corosync."""
+"""Simulated faults on the nodes themselves: of their machines, their processes, their services and Corosync.
+
+Each node runs a manager (the cluster resource manager), an engine (membership and messaging), and a supervisor that
+restarts them. `ns` is the duration of a fault. See the base class `Fault` for the methods.
+"""
 
 from __future__ import annotations
 

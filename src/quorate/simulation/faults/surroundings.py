@@ -1,4 +1,7 @@
-"""Simulated faults outside the nodes: of the network, the fence devices and the arbiters (external tie-breakers)."""
+"""Simulated faults outside the nodes: of the network, the fence devices and the arbiters (external tie-breakers).
+
+`ns` is the duration of a fault. See the base class `Fault` for the methods.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""The table of all simulated faults: the name of each, the campaigns that draw it, and what a cluster needs for it."""
+"""The table of all simulated faults: the name of each, the campaigns (kinds of runs of `quorate simulate`) that draw
+it, and what a cluster needs for it.
+
+An arbiter is an external tie-breaker.
+"""
 
 from __future__ import annotations
 
@@ -26,6 +30,7 @@ class Needs(enum.Enum):
 
 
 class FaultRow(msgspec.Struct, frozen=True):
+    """One row of the table `FAULTS`."""
     fault: type[Fault]
     drawn_by: Campaign
     needs: Needs = Needs.NOTHING

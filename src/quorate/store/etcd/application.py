@@ -1,7 +1,7 @@
 """The ASGI application that serves the endpoints of etcd's JSON API, and its access control.
 
-The etcd gateway (`process`) runs it. Requests are translated by `messages` and sent to this node's store over a
-`StoreLink`.
+The etcd gateway (`process`) runs it. Requests are translated by `messages` and sent to this node's replicated key-value
+store over a `StoreLink`.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ class Users:
     def __init__(self, allow: Mapping[str, str], on_denied: Callable[[str], None]) -> None:
         self._allow = {ROOT: PUBLIC, **{user: prefix.encode() for user, prefix in allow.items()}}
         self._on_denied = on_denied
-        self._names: dict[int, tuple[str, int]] = {}
+        self._names: dict[int, tuple[str, int]] = {}  # uid -> (user name, time of the lookup)
         self._uids = {ROOT: 0}
         self._refused: set[str] = set()
 

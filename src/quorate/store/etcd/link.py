@@ -1,4 +1,5 @@
-"""The etcd gateway's connection to this node's store. All clients of the gateway share it.
+"""The etcd gateway's connection to this node's replicated key-value store. All clients of the gateway (the process that
+serves etcd's API) share it.
 
 The connection is reopened when the store process is replaced. A request that is safe to repeat is then sent again, but
 a change that was in flight may or may not have been applied. Watches end, and their clients read everything again.
@@ -152,7 +153,7 @@ class StoreLink:
             self._end_watch(number)
 
     def _end_watch(self, number: int) -> None:
-        """End a watch."""
+        """End a watch, and tell the store to stop sending its events."""
         if (watch := self._watches.pop(number, None)) is not None:
             watch.put(None)
             self._write(requests.Unwatch(number))

@@ -29,7 +29,7 @@ from quorate.model.words import in_words
 
 INVALID, PERMISSION_DENIED, EXHAUSTED, FAILED_PRECONDITION, UNIMPLEMENTED, UNAVAILABLE = 3, 7, 8, 9, 12, 14
 
-_REFUSED = {
+_REFUSED = {  # the store's refusal code -> (HTTP status, gRPC code, etcd's message)
     "no-lease": (404, 5, "etcdserver: requested lease not found"),
     "too-large": (413, INVALID, "etcdserver: request is too large"),
     "too-complex": (400, INVALID, "etcdserver: too many operations in txn request"),
@@ -75,6 +75,7 @@ def refusal_of(answer: requests.Unavailable | requests.Refused) -> EtcdError:
 TTL_MIN, TTL_MAX = 2, 9_000_000_000  # seconds, as in etcd
 STEPS_MAX = 128
 _INT64_LIMIT = 2**63
+# etcd's compare target -> (the store's attribute, the JSON field with the operand)
 _COMPARED = {"VALUE": ("value", "value"), "CREATE": ("created", "create_revision"), "MOD": ("changed", "mod_revision")}
 
 Message = Mapping[str, Any]
@@ -195,7 +196,7 @@ def _delete(fields: Message) -> Delete:
 
 
 def _check_fields(fields: Message, *known: str) -> None:
-    """Refuse all fields except the `known` ones, unless they have their zero value. Raises EtcdError."""
+    """Refuse all fields except `known_fields`, unless they have their zero value. Raises EtcdError."""
     for name, value in fields.items():
         if name not in known and value not in (None, False, 0, "", "0", [], {}):
             raise unimplemented_error("no-such-field", field=name[:60])

@@ -33,11 +33,11 @@ _YAML = re.compile(r"---\s*$|[\w-]+:(\s|$)")
 class Resources(msgspec.Struct, frozen=True, kw_only=True):
     """The table `[resources]` of a document."""
 
-    crm: str = ""
-    started: tuple[str, ...] = ()
-    stopped: tuple[str, ...] = ()
-    absent: tuple[str, ...] = ()
-    prune: bool = False
+    crm: str = ""  # the configuration, in the crm shell's language
+    started: tuple[str, ...] = ()  # resources whose target role must be Started
+    stopped: tuple[str, ...] = ()  # resources whose target role must be Stopped
+    absent: tuple[str, ...] = ()  # objects that must be removed
+    prune: bool = False  # whether objects that `crm` does not define are removed
     lines_above: int | None = None  # the number of lines in the file before the text of `crm`; None: unknown
 
 
@@ -150,7 +150,7 @@ class _DocumentReader(SettingsReader):
         values: Raw = {}
         for key, value in pairs:
             if key in values:
-                raise self._unusable(f"the key {key} stands twice in one object", "remove one")
+                raise self._unusable(f"the key {key} appears twice in one object", "remove one")
             values[key] = value
         return {key: value for key, value in values.items() if value is not None}
 
@@ -193,7 +193,7 @@ def _resource_errors(table: Raw) -> Iterator[tuple[Path, Said, Said]]:
         yield (
             (RESOURCES, "prune"),
             "without the key crm, it would remove everything",
-            "add crm with all that is to stay",
+            "add crm with everything that should stay",
         )
     seen: dict[str, str] = {}
     for key in _LISTS:

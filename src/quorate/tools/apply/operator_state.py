@@ -159,6 +159,8 @@ def _switches(item: Object) -> Iterator[Element]:
 
 
 def _is_on(pair: Element) -> bool:
+    """Return whether an nvpair of operator state differs from normal operation, such as standby=on or is-managed=false.
+    """
     value = pair.get("value") or ""
     if pair.get("name") == "target-role":
         return value.lower() in ("stopped", "unpromoted", "slave")
@@ -208,7 +210,7 @@ def put_node(session: Session, line: LoadedLine, element: Element) -> list[tuple
 
 
 def _reconcile_pairs(pairs: list[Element], former: list[str | None], text: str) -> None:
-    """Set all nvpairs of one attribute to `text`, or restore their `former` values if those mean the same."""
+    """Set all nvpairs of one attribute to `text`, or restore their `old_values` if those mean the same."""
     is_unchanged = all(is_true(value) == is_true(text) for value in former) if former else not is_true(text)
     for index, pair in enumerate(pairs):
         if is_unchanged and len(pairs) > len(former) and index == 0:  # the line has added this pair to the first set

@@ -1,8 +1,9 @@
-"""Compare a document of `quorate apply` with the running cluster, plan the changes, and execute them.
+"""Compare a document of `quorate apply` (a file that declares the desired settings and resources) with the running
+cluster, plan the changes, and execute them.
 
-Everything is checked before anything changes. Then the settings change, on all nodes or on none, and then the
-configuration changes in one patch. The patch applies only to the version on which the plan was made. After a concurrent
-change the plan is made again, and the run continues only if it is the same.
+Everything is checked before anything changes. Then the cluster-wide settings (`Agreed`) change, on all nodes or on
+none, and then the CIB changes in one patch. The patch applies only to the version on which the plan was made. After a
+concurrent change the plan is made again, and the run continues only if it is the same.
 """
 
 from __future__ import annotations
@@ -145,7 +146,7 @@ class ApplyPlan(msgspec.Struct, frozen=True, kw_only=True):
     """The changes that a run would make."""
 
     agreed: Agreed | None  # the new cluster-wide settings; None: unchanged
-    settings: tuple[str, ...]
+    settings: tuple[str, ...]  # a description of each changed setting
     change: resources.ResourceChange
     outage: Outage
     kept: tuple[str, ...]  # standby, maintenance and the like that stay in force
@@ -179,7 +180,7 @@ class Applying:
             raise CommandFailed(Exit.UNSAFE, f"{', '.join(outage.lost)} would stop and could run nowhere; {remedy}")
         if limit is not None and outage.longest_s > limit:
             names = ", ".join(name for name, seconds in outage.away_s.items() if seconds > limit)
-            problem = f"{names} would be away for about {outage.longest_s:g} s, and the limit is {limit:g} s"
+            problem = f"{names} would be down for about {outage.longest_s:g} s, and the limit is {limit:g} s"
             raise CommandFailed(Exit.UNSAFE, f"{problem}; raise the limit at a quiet time")
 
     def execute(self, plan: ApplyPlan) -> None:
@@ -202,7 +203,7 @@ class Applying:
                 self._clear(node, name)
                 self.done += [] if "resources" in self.done else ["resources"]
             return
-        raise CommandFailed(Exit.OLD, "somebody else changes the configuration all the time; try again later")
+        raise CommandFailed(Exit.OLD, "another client keeps changing the configuration; try again later")
 
     def await_actions(self, plan: ApplyPlan) -> None:
         """Wait until the cluster has nothing left to do. Everything that was predicted to start must be running then."""
@@ -213,8 +214,8 @@ class Applying:
         except CommandFailed as failure:
             if failure.code != Exit.TIMEOUT:
                 raise
-            problem = f"the cluster is still at work after {self._limits.wait_s} s"
-            raise CommandFailed(Exit.TIMEOUT, f"{problem}; `crm status` shows what it does") from None
+            problem = f"the cluster is still busy after {self._limits.wait_s} s"
+            raise CommandFailed(Exit.TIMEOUT, f"{problem}; `crm status` shows what it is doing") from None
         ws = running.load_working_set(self._backend, self._call.now())
         if down := [
             name
@@ -253,7 +254,7 @@ class Applying:
         has_other_nodes = shown.agreed is not None and bool(self.done)
         is_other = plan.change.lines not in (shown.change.lines, ()) and not has_other_nodes
         if plan.agreed is not None or is_other or not set(plan.outage.interrupted) <= set(shown.outage.interrupted):
-            raise CommandFailed(Exit.OLD, "the cluster has changed since the plan was made; give the command again")
+            raise CommandFailed(Exit.OLD, "the cluster has changed since the plan was made; run the command again")
         self.check_outage(plan)
         return plan
 
@@ -264,7 +265,7 @@ class Applying:
         name = status.cluster if status is not None else options_at(current, now).cluster_name
         if document.cluster and name and name != document.cluster:
             problem = f"{document.source} is for the cluster {document.cluster}, and this is {name}"
-            raise CommandFailed(Exit.CONFIG, f"{problem}; type the command on one of its nodes, or correct the name")
+            raise CommandFailed(Exit.CONFIG, f"{problem}; run the command on one of its nodes, or correct the name")
         cluster = ChangedCluster(None) if status is not None and document.settings is not None else None
         agreed = None
         warnings: list[str] = []
@@ -307,7 +308,7 @@ class Applying:
             if failure.code != Exit.DISCONNECT:
                 raise
             remedy = "start it, or on a new machine first `quorate apply --local FILE`"
-            raise NotReady(Exit.DISCONNECT, f"quorate does not run on this machine; {remedy}") from None
+            raise NotReady(Exit.DISCONNECT, f"quorate is not running on this machine; {remedy}") from None
         offline = " and ".join(node.name for node in status.nodes if not node.manager)
         if not status.quorate:
             problem = f"{status.node} has no quorum ({status.votes} of {status.expected_votes} votes)"

@@ -132,7 +132,9 @@ def _add_nodes(staged: StagedCib, nodes: Mapping[str, int]) -> list[Element]:
 
 
 def _serialize_without_unnamed_nodes(cib: Cib, new_nodes: list[Element], named: list[Element]) -> bytes:
-    """Serialize the configuration, leaving out the new nodes that no crm line configures (those not in `named`)."""
+    """Serialize the configuration, leaving out the new nodes that no crm line configures (those not in
+    `configured_nodes`).
+    """
     unnamed = {node.get("uname") for node in new_nodes if node not in named}
     configuration = cib.copy().configuration if unnamed else cib.configuration
     for node in configuration.findall("nodes/node"):

@@ -56,7 +56,7 @@ def next_settings(present: Agreed, desired: Settings, online_nodes: Collection[s
         raise CommandFailed(Exit.CONFIG, "\n".join(problems))
     if running := [name for name in online_nodes if name not in agreed.names]:
         remedy = f"add it there, or stop it first so that it can be removed: quorate stop --node {running[0]}"
-        raise CommandFailed(Exit.UNSAFE, f"{running[0]} runs and is not in the document; {remedy}")
+        raise CommandFailed(Exit.UNSAFE, f"{running[0]} is running but is not in the document; {remedy}")
     return agreed
 
 
@@ -209,7 +209,7 @@ def unapplied_key_warnings(document: Document, present: Settings) -> Iterator[st
     old = decode_file(path.read_bytes(), str(path))
     before, after = values_of(old), values_of(_with_values(old, _per_machine_values(document)))
     if keys := [key for key in after if before.get(key) != after[key]]:
-        yield f"{path} differs in {', '.join(keys)}, which each machine has for itself; type `quorate apply --local FILE` on each node"
+        yield f"{path} differs in {', '.join(keys)}, which are per-machine keys; run `quorate apply --local FILE` on each node"
 
 
 def _per_machine_values(document: Document) -> Raw:
@@ -217,7 +217,7 @@ def _per_machine_values(document: Document) -> Raw:
 
 
 def _member_file_text(document: Document, present: Settings, old: str, node: str | None) -> str:
-    """Return the new quorate.toml of an existing cluster node: `old` with the document's per-machine keys set."""
+    """Return the new quorate.toml of an existing cluster node: `old_text` with the document's per-machine keys set."""
     assert document.settings is not None
     if node not in (None, present.node):
         raise CommandFailed(Exit.CONFIG, f"this machine is the node {present.node}, not {node}; correct the name")
@@ -259,7 +259,7 @@ def _this_node(desired: Settings, requested: str | None, present: Settings | Non
     if len(local_nodes := enrolment.nodes_here(desired, tuple(names), is_local)) == 1:
         return local_nodes[0]
     problem = f"this machine's name, {os.uname().nodename}, is not one of the nodes {', '.join(names)}"
-    raise CommandFailed(Exit.CONFIG, f"{problem}; say which one it is with --node")
+    raise CommandFailed(Exit.CONFIG, f"{problem}; name its node with --node")
 
 
 def _check_machine(call: Invocation, document: Document, settings: Settings, force: bool) -> Iterator[str]:
@@ -268,7 +268,7 @@ def _check_machine(call: Invocation, document: Document, settings: Settings, for
     """
     if settings.engine != "heartbeat":
         remedy = "write them with `quorate init --engine corosync`, and start the nodes first"
-        raise CommandFailed(Exit.CONFIG, f"a document does not bring Corosync's file and key; {remedy}")
+        raise CommandFailed(Exit.CONFIG, f"a document does not provide Corosync's file and key; {remedy}")
     problems = [
         (problem, link.name)
         for link in settings.my_links

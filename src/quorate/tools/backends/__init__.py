@@ -30,7 +30,7 @@ _ADMINISTRATORS = ("root", "hacluster")
 class Backend(Protocol):
     """Access to a CIB and, if it is live, to its cluster. Every method raises CommandFailed with Pacemaker's exit code."""
 
-    live: bool
+    live: bool  # whether a running cluster is behind it, rather than a file
 
     def local_node(self) -> str:
         """Return the name of this node, or "" if it cannot be determined."""

@@ -142,14 +142,14 @@ class OfflineBackend:
         cib = self._document()
         if self.path == STDIN:
             raise CommandFailed(
-                Exit.CONFIG, "a configuration from standard input (CIB_file=-) is only read; name a file to change it"
+                Exit.CONFIG, "a configuration from standard input (CIB_file=-) is read-only; name a file to change it"
             )
         if self._parse_error:
             raise CommandFailed(Exit.CONFIG, f"{self.path}: {self._parse_error}; a damaged file is not changed")
         if self._is_compressed:
             raise CommandFailed(
                 Exit.CONFIG,
-                f"{self.path} is compressed, and is only read; unpack it to change it: bunzip2 -k {self.path}",
+                f"{self.path} is compressed, and is read-only; unpack it to change it: bunzip2 -k {self.path}",
             )
         timestamp = time.strftime("%a %b %e %H:%M:%S %Y", time.localtime(self._call.wall()))
         outcome = apply(

@@ -1,7 +1,8 @@
 """Access to the running cluster for the commands that change or list its settings.
 
-The local manager provides the settings that the nodes have agreed on (`Agreed`) and accepts changes to them. Individual
-nodes are queried through the peer RPC service (`courier`).
+The local manager daemon provides the settings that the nodes have agreed on (`Agreed`) and accepts changes to them.
+Individual nodes are queried through the peer RPC service: `Fit` asks a node whether it could use proposed settings, and
+`Follow` makes it rewrite its quorate.toml. An arbiter is an external quorum tie-breaker.
 """
 
 from __future__ import annotations
@@ -71,7 +72,7 @@ class ChangedCluster:
         if agreed is None:
             reason = (
                 self.reply.message
-                or "the nodes have not agreed on their settings yet; `quorate status` shows who is missing"
+                or "the nodes have not agreed on their settings yet; `quorate status` shows which nodes are missing"
             )
             raise CommandFailed(Exit.TEMPFAIL, reason)
         return agreed
@@ -132,7 +133,7 @@ class ChangedCluster:
             raise CommandFailed(reply.rc, reply.message)
         if wait_for_nodes_to_leave((name,), lambda: [node.name for node in self.status().nodes if node.in_view]):
             raise CommandFailed(
-                Exit.TIMEOUT, f"{name} has not left within {LEAVE_TIMEOUT_S:g} s; `crm_mon -1` shows what holds it"
+                Exit.TIMEOUT, f"{name} has not left within {LEAVE_TIMEOUT_S:g} s; `crm_mon -1` shows what it is waiting for"
             )
 
     def await_managers(self) -> None:
@@ -185,7 +186,7 @@ def known_settings(config: str | None) -> tuple[Agreed, protocol.StatusReply | N
     except CommandFailed as failure:
         if failure.code not in (Exit.DISCONNECT, Exit.TEMPFAIL):
             raise
-        click.echo(f"{failure.message}; this is what its file says:", err=True)
+        click.echo(f"{failure.message}; showing this node's settings file:", err=True)
         return Agreed.from_settings(read_settings(config_path(config))), None
 
 

@@ -95,10 +95,10 @@ def _engine_problems(present: Settings, agreed: Agreed) -> Iterator[str]:
         return
     if agreed.engine == "heartbeat":
         if locations.is_corosync_running() and not _is_corosync_supervised(present):
-            yield "its Corosync is run by somebody else (systemd?) and would keep the ports; stop all nodes to change the engine"
+            yield "its Corosync is not run by quorate (perhaps by systemd) and would keep the ports; stop all nodes to change the engine"
         return
     if locations.is_corosync_running():
-        yield "a Corosync runs here already, and not for this cluster; stop it first (systemctl disable --now corosync)"
+        yield "Corosync is already running here for another cluster; stop it first (systemctl disable --now corosync)"
     proposed = agreed.apply_to(present)
     faults = [problem for problem in corosync.examine(proposed) if problem.fatal]
     if faults:

@@ -45,7 +45,7 @@ def change_command(command: Callable[Concatenate[ChangedCluster, ChangeOptions, 
     codes.
     """
 
-    @click.option("-y", "--yes", is_flag=True, help="Do not ask.")
+    @click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")
     @click.option("-n", "--dry-run", is_flag=True, help="Only show what would change.")
     @click.option(
         "--force",
@@ -87,7 +87,7 @@ def ask_confirmation(options: ChangeOptions, question: str) -> bool:
     if options.yes:
         return True
     if not sys.stdin.isatty():
-        raise CommandFailed(Exit.USAGE, "nobody can be asked here, so nothing was changed; --yes confirms it")
+        raise CommandFailed(Exit.USAGE, "there is no terminal to ask for confirmation, so nothing was changed; use --yes")
     return click.confirm(question)
 
 
@@ -105,8 +105,7 @@ def propose(
     Return whether they were applied: False if nothing differs, after --dry-run, or if the user declines. Raises
     CommandFailed with the objections.
 
-    `before` is called after the confirmation and before the change.
-
+    `before_change` is called after the confirmation and before the change.
     `ignore_files` allows quorate.toml files that were edited by hand, for a change that adopts such an edit.
     """
     present = cluster.agreed
@@ -137,7 +136,7 @@ def examine(cluster: ChangedCluster, agreed: Agreed, *, force: bool, ignore_file
     ):
         raise CommandFailed(
             Exit.UNSAFE,
-            f"{' '.join(offline)} is away and would start with {present.engine}, where nobody hears it; start it first",
+            f"{' '.join(offline)} is offline and would start with {present.engine}, on which no other node would hear it; start it first",
         )
     _check_quorum(present, agreed, cluster.online_nodes, force)
     answers = cluster.query_fitness(agreed)
@@ -171,14 +170,14 @@ def _check_quorum(present: Agreed, agreed: Agreed, online_nodes: Sequence[str], 
     lost = no_quorum_reason(without_new_nodes, {name for name in staying if name})
     if lost and not force and not no_quorum_reason(present, online_nodes):
         raise CommandFailed(
-            Exit.QUORUM, f"{in_words(lost)}, so everything would stop; start the nodes that are away, or use --force"
+            Exit.QUORUM, f"{in_words(lost)}, so everything would stop; start the offline nodes, or use --force"
         )
 
 
 def _objections(answers: FitnessReports, present: Agreed | None, engine: str) -> Iterator[str]:
     """Yield the objections to a change that follow from the nodes' reports.
 
-    `present` is what each node's quorate.toml should contain, or None to accept any content.
+    `expected_file` is what each node's quorate.toml should contain, or None to accept any content.
     """
     yield from (f"{name}: {problem}" for name, problem in answers.problems.items())
     for name, report in answers.by_node.items():
@@ -212,10 +211,10 @@ def _unusable_arbiters(answers: FitnessReports, agreed: Agreed) -> Iterator[str]
             if report.arbiters.get(arbiter.name)
         }
         if problems and len(problems) == len(answers.by_node):
-            yield f"arbiter {arbiter.name} is of use to no node: {next(iter(problems.values()))}"
+            yield f"arbiter {arbiter.name} cannot be used by any node: {next(iter(problems.values()))}"
         else:
             for name, problem in problems.items():
-                yield f"arbiter {arbiter.name} is of no use to {name}, which could not go on with its vote: {problem}"
+                yield f"arbiter {arbiter.name} cannot be used by {name}, which could not rely on its vote: {problem}"
 
 
 def _warnings(answers: FitnessReports) -> Iterator[str]:
@@ -244,4 +243,4 @@ def _key_mismatches(keys: Mapping[str, Sequence[str]], engine: str) -> Iterator[
     for name, fingerprints in known.items():
         if not fingerprints & known[first]:
             reload = "" if engine == "corosync" else " and run `quorate key reload`"
-            yield f"{name}: it has another key than {first}; copy the key file there{reload}"
+            yield f"{name}: its key differs from that of {first}; copy the key file there{reload}"

@@ -24,7 +24,7 @@ from ..failure import CommandFailed, Exit
 from . import agents
 
 OUTPUT_BYTES_MAX = 1024 * 1024
-TASKS = {
+TASKS = {  # crm_resource's option -> the agent's action
     "force-check": "monitor",
     "force-start": "start",
     "force-stop": "stop",
@@ -118,7 +118,7 @@ def _agent_path(call: AgentCall, environ: Mapping[str, str]) -> str:
     if call.standard == "stonith":
         raise CommandFailed(
             Exit.UNIMPLEMENT_FEATURE,
-            f"{call.agent}: a fence agent is not run like this; stonith_admin does what can be done",
+            f"{call.agent}: a fence agent cannot be run this way; use stonith_admin",
         )
     path = agents.path_of(environ, call.standard, call.provider, call.agent)
     if path is None:

@@ -4,7 +4,7 @@ Permanent attributes are nvpairs in the configuration. Transient attributes go t
 cluster, or into the status section of an offline CIB. This module decides in which set, and under which id, a new value
 is stored.
 
-The behaviour was measured on crm_attribute of Pacemaker 2.1.5. Deviation: defaults need no node there.
+The behaviour was measured on crm_attribute of Pacemaker 2.1.5. Deviation: here, defaults need no node.
 """
 
 from __future__ import annotations
@@ -49,6 +49,7 @@ class Selection(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class FoundAttribute(msgspec.Struct, frozen=True, kw_only=True):
+    """An attribute that matches a `Selection`."""
     name: str
     value: str
     id: str | None = None

@@ -1,5 +1,7 @@
 """Manual fencing: list and check fence devices, fence a node, confirm that a node is down, and read the fencing
 history.
+
+The command-line tools share these functions. A `Backend` is the live cluster or a CIB file.
 """
 
 from __future__ import annotations
@@ -87,13 +89,13 @@ def false_confirmation_warning(backend: Backend, target: str) -> str:
     holdings = [won.parse_attribute(attribute.value) for attribute in values]
     if any(holding.keys for holding in holdings):
         return (
-            f"By the store, a primary ran on {target}, such as that of a database. Another node may be primary now. If {target} only "
-            "hangs or is paused, there are two, and changes get lost: then cut its power at once"
+            f"According to the store, a primary ran on {target}, such as that of a database. Another node may be primary now. If {target} only "
+            "hangs or is paused, there are two primaries, and changes get lost: in that case cut its power at once"
         )
     if any(holding.claims for holding in holdings):
         return (
             f"{target} had claims (`quorate claim NAME`), which another node may have. If {target} only hangs or is paused, the same job "
-            "runs twice: then cut its power at once"
+            "runs twice: in that case cut its power at once"
         )
     return ""
 

@@ -120,8 +120,8 @@ def confirm_standby(
 ) -> bool:
     """Return whether to go on with putting the nodes `names` into standby.
 
-    If that leaves a service without a node, call `ask` for confirmation, or `warn` if `ask` is None (nobody can
-    answer). A configuration in a file is not checked, because no service depends on it.
+    If that leaves a service without a node, call `ask_confirmation`, or `warn` if that is None (nobody can answer). A
+    configuration in a file is not checked, because no service depends on it.
     """
     if not backend.live:
         return True

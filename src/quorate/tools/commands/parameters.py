@@ -156,7 +156,7 @@ def require_effective(ws: WorkingSet, resource: str, name: str, value: str) -> N
     if others:
         raise CommandFailed(
             Exit.ERROR,
-            f"{name}={value} is set, but {', '.join(others)} still goes by another value: one in a set with a rule or with a higher "
+            f"{name}={value} is set, but {', '.join(others)} still uses another value: one in a set with a rule or with a higher "
             f"score. `crm configure show {others[0]}` shows it",
         )
 

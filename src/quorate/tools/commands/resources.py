@@ -1,8 +1,9 @@
 """Resource operations that the command-line tools share: lookup by name, locations, parameters and operation history.
 
 Configuration changes go through the CIB. Whatever needs the running cluster (cleanup, refresh, fail, wait) is sent to
-it as a request. New attribute sets and pairs get the ids that crm_resource would give them. Source: crm_resource's
-manual, its output on CIB_file.
+it as a request. New attribute sets and pairs get the ids that crm_resource would give them. `ws` is the scheduler's
+working set (the unpacked CIB), and a `Backend` is the live cluster or a CIB file. Source: crm_resource's manual, its
+output on CIB_file.
 """
 
 from __future__ import annotations

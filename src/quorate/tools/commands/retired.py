@@ -51,11 +51,11 @@ def find_obsolete_settings(cib: etree._Element) -> Iterator[Retired]:
         if order.get("score") is not None and order.get("kind") is None:
             yield _warning(
                 order,
-                f"{order.get('id')}: a score of an order is old; say kind={_order_kind(order.get('score') or '')}",
+                f"{order.get('id')}: a score on an order constraint is deprecated; use kind={_order_kind(order.get('score') or '')}",
             )
     for pair in configuration.iterfind("resources//meta_attributes/nvpair"):
         if pair.get("name") == "restart-type" and pair.get("value") == "restart":
-            yield _warning(pair, "restart-type=restart is old; an order says what is restarted with what")
+            yield _warning(pair, "restart-type=restart is deprecated; order constraints decide what is restarted together")
 
 
 def _warning(element: etree._Element, text: str) -> Retired:
@@ -71,20 +71,20 @@ def _order_kind(score: str) -> str:
 
 
 def _check_options(configuration: etree._Element, *, is_new: bool) -> Iterator[Retired]:
-    """Yield the obsolete or invalid cluster options. `is_new` means that the schema is 3.0 or later."""
+    """Yield the obsolete or invalid cluster options. `is_new_schema` means that the schema is 3.0 or later."""
     pairs = list(configuration.iterfind("crm_config/cluster_property_set/nvpair"))
     values = {pair.get("name") or "": (pair.get("value") or "").lower() for pair in pairs}
     fencing = boolean(values.get("fencing-enabled", values.get("stonith-enabled"))) is not False
     for pair in pairs:
         name, value = pair.get("name") or "", pair.get("value") or ""
         if name in _OPTIONS and is_new:
-            yield _error(pair, f"{name} is no cluster option any more; use {_OPTIONS[name]}")
+            yield _error(pair, f"{name} is no longer a cluster option; use {_OPTIONS[name]}")
         elif name == "no-quorum-policy" and value.lower() in ("suicide", "fence") and not fencing:
             yield _error(pair, f"no-quorum-policy={value} needs fencing, and fencing is off: it would count as stop")
         elif name == "remove-after-stop" and is_true(value):
-            yield _warning(pair, "remove-after-stop=true is old and dangerous; leave it out")
+            yield _warning(pair, "remove-after-stop=true is deprecated and dangerous; leave it out")
         elif name == "stonith-action" and value.lower() == "poweroff":
-            yield _warning(pair, "stonith-action=poweroff is an old word for off")
+            yield _warning(pair, "stonith-action=poweroff is a deprecated alias of off")
         elif (
             name.startswith("pe-") and name in CLUSTER
         ):  # the scheduler itself reports errors in the other options that it reads
@@ -106,7 +106,7 @@ def _check_removed_syntax(configuration: etree._Element) -> Iterator[Retired]:
             yield _error(op, f"{op.get('id')}: start-delay and interval-origin exclude each other; leave one out")
     for pair in configuration.iterfind("resources//meta_attributes/nvpair"):
         if pair.get("name") in _ISOLATION:
-            yield _error(pair, f"{pair.get('name')} is no meta attribute any more; use a bundle")
+            yield _error(pair, f"{pair.get('name')} is no longer a meta attribute; use a bundle")
 
 
 def _check_target_roles(configuration: etree._Element) -> Iterator[Retired]:

@@ -214,6 +214,7 @@ DENIALS_SECONDS = 24 * 3600
 ON = "quorate confinement on"
 _LOCAL = "/etc/apparmor.d/local/quorate"
 _DIRECTORY_USES = ("run", "state", "store")
+# By the use of a path (`Need.use`), as is `_SELINUX_TYPES`.
 _RULES = {"read": "r", "log": "w", "device": "rwk"}
 _TYPES = {"read": "etc_t", "code": "lib_t", "log": "var_log_t", "device": "tty_device_t"}
 _SHOW_DENIALS_COMMANDS = {

@@ -1,8 +1,8 @@
 """Gathers the facts that `quorate doctor` checks.
 
 They come from quorate.toml, this machine and the running cluster, or from the configuration on disk if the cluster is
-stopped. Whatever cannot be inspected is listed in `unseen`, and no conclusion is drawn from it. This module changes
-nothing.
+stopped. Whatever cannot be inspected is listed in `uninspected`, and no conclusion is drawn from it. This module
+changes nothing.
 """
 
 from __future__ import annotations
@@ -106,7 +106,7 @@ def gather(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> Gathere
 
 def _add_stored_facts(facts: Facts, unseen: list[str]) -> tuple[Facts, str]:
     """Add the configuration stored on disk to `facts`. Return the new facts and a description of their sources."""
-    stopped = "the cluster does not run here"
+    stopped = "the cluster is not running here"
     state = facts.settings.state_dir
     try:
         cib = read_configuration(Path(state) / "cib")
@@ -114,7 +114,7 @@ def _add_stored_facts(facts: Facts, unseen: list[str]) -> tuple[Facts, str]:
         unseen.append(f"the stored configuration in {state}: {error.strerror}; run as root")
         return msgspec.structs.replace(facts, is_cib_seen=False), f"quorate.toml and this machine; {stopped}"
     if cib is None:  # the cluster has never run, so no fencing test is expected yet
-        return msgspec.structs.replace(facts, tried=None), f"quorate.toml and this machine; {stopped}, and has not yet"
+        return msgspec.structs.replace(facts, tried=None), f"quorate.toml and this machine; {stopped}, and has never run"
     return msgspec.structs.replace(
         facts, cib=cib
     ), f"quorate.toml, this machine and the stored configuration; {stopped}"
@@ -194,7 +194,7 @@ def _add_cluster_facts(facts: Facts, environ: Mapping[str, str], unseen: list[st
         unseen.append(f"the configuration of the running cluster: {error}")
         return fallback
     if status.configuration_synced and cib.root.find("status/node_state") is None:
-        unseen.append("what runs on the nodes: access lists keep it from you; run as root")
+        unseen.append("what runs on the nodes: ACLs hide it from you; run as root")
     network_problems = _query_network_problems(facts.settings, unseen)
     peers, answers = _query_peers(facts.settings, status, environ, unseen)
     fencing_attempts = facts.tried
@@ -219,7 +219,7 @@ def _query_network_problems(settings: Settings, unseen: list[str]) -> tuple[prot
             query = protocol.TroublesQuery(serial=connection.next_serial())
             return connection.ask(query, protocol.TroublesReply, timeout=QUERY_TIMEOUT_SECONDS).troubles
     except CommandFailed as failure:
-        unseen.append(f"troubles on the network: {failure.message}")
+        unseen.append(f"network problems: {failure.message}")
         return ()
 
 
@@ -248,7 +248,7 @@ def _query_peers(
         try:
             report = peer_requests.decode_examined(answer.data)
         except msgspec.MsgspecError:
-            unseen.append(f"{name}: its answer is of another version")
+            unseen.append(f"{name}: its reply is from another version")
             continue
         # when the peer read its clock, by our clock
         earliest_ms, latest_ms = start_time * 1000 + report.took_ms, end_time * 1000

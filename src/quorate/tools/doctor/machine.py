@@ -83,7 +83,7 @@ class ZoneFacts(TypedDict):
 
 
 def own_zone(variable: str | None) -> ZoneFacts:
-    """Return the facts about this machine's time zone. `variable` is the daemons' TZ, or None if it is not set."""
+    """Return the facts about this machine's time zone. `tz_variable` is the daemons' TZ, or None if it is not set."""
     zone, now = find_zone(variable, _read), int(time.time())
     name = os.path.realpath(LOCAL_FILE).partition(f"{DIRECTORY}/")[2] if variable is None else zone.name
     return ZoneFacts(zone=name or _format_offset(zone.offset(now)), offsets=zone.offsets(now))

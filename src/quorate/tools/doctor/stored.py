@@ -37,7 +37,7 @@ def read_configuration(directory: Path) -> Cib | None:
 
 
 def _records(directory: Path, first: int, position: Position, journals: list[int]) -> list[tuple[Position, bytes]]:
-    """Return the records of the journals from number `first` on, as long as each journal continues the previous one."""
+    """Return the records of the journals from `first_number` on, as long as each journal continues the previous one."""
     records: list[tuple[Position, bytes]] = []
     for number in (number for number in journals if number >= first):
         journal = parse_journal(number, (directory / f"journal-{number}").read_bytes())

@@ -76,7 +76,7 @@ def format_verdict(diagnosis: Diagnosis, gathered: Gathered) -> str:
     if diagnosis.accepted:
         parts.append(f"{len(diagnosis.accepted)} accepted")
     if gathered.unseen:
-        parts.append("not everything could be looked at")
+        parts.append("not everything could be inspected")
     head = {SOUND: "SOUND", WARNED: "USABLE", UNSAFE: "NOT SAFE", UNSEEN: "UNKNOWN"}[exit_code(diagnosis, gathered)]
     return f"{head}: {', '.join(parts) or 'nothing is missing'}"
 
@@ -102,7 +102,7 @@ def format_report(diagnosis: Diagnosis, gathered: Gathered, width: int = WIDTH) 
 
 def _next_step(diagnosis: Diagnosis, gathered: Gathered) -> str:
     if diagnosis.worst is Severity.BROKEN:
-        return "Next: mend what keeps this node from running, then run `quorate doctor` again."
+        return "Next: fix what keeps this node from running, then run `quorate doctor` again."
     if gathered.is_stopped:
         return "Next: start every node (`systemctl enable --now quorate`; without systemd `quorate run`), then run `quorate doctor` again."
     return "Next: do the first of the above, then run `quorate doctor` again."

@@ -1,12 +1,12 @@
-"""The conversation of an invitation on a stream: the handshake with the code (`quorate.base.handshake`), then sealed
-messages with their length.
+"""The encrypted channel between `quorate invite` and `quorate join`, over which a new node gets its files.
 
-A handshake that is authenticated with the invitation code (`quorate.handshake`) is followed by encrypted,
+A handshake that is authenticated with the invitation code (`quorate.base.handshake`) is followed by encrypted,
 length-prefixed messages. Recorded traffic cannot be decrypted, even by someone who learns the code later. Up to version
 0.1.0 the keys were derived from the code alone. Such a peer is recognized by its first bytes: it gets no key, and is
 told that the versions differ.
 
-Any protocol violation ends the exchange, with `TalkBroken`, or with `AuthenticationError` for data that fails authentication.
+Any protocol violation ends the exchange, with `ChannelError`, or with `AuthenticationError` for data that fails
+authentication.
 """
 
 from __future__ import annotations
@@ -46,8 +46,8 @@ class EnrolmentChannel:
         self._seal: handshake.SessionCipher | None = None
 
     async def join(self, code: bytes) -> None:
-        """Run the handshake as the new node, which sends first so that a port scan learns nothing. Raises AuthenticationError,
-        Broken.
+        """Run the handshake as the new node, which sends first so that a port scan learns nothing. Raises
+        AuthenticationError, ChannelError.
         """
         caller = handshake.Initiator(LANGUAGE, handshake.Secret(code))
         self._writer.write(caller.hello)
@@ -55,28 +55,30 @@ class EnrolmentChannel:
             magic = await self._read_exactly(MAGIC_BYTES)
         except TalkBroken:
             raise OtherVersion(
-                "it ended the connection at once: the invitation is over, or its quorate is older. Then install this version there first, "
+                "it closed the connection at once: the invitation is over, or its quorate is older. Then install this version there first, "
                 "or copy quorate.toml and the key file by hand"
             ) from None
         if magic != LANGUAGE.magic:
             raise OtherVersion(
-                "it does not speak as an invitation of this version does; install the same quorate on both machines"
+                "it does not use this version's invitation protocol; install the same quorate on both machines"
             )
         self._bytes_max = enrolment.ANSWER_BYTES_MAX
         self._seal = caller.finish(magic + await self._read_exactly(HELLO_BYTES - MAGIC_BYTES))
 
     async def invite(self, *codes: bytes) -> bytes:
-        """Run the handshake as the inviting node, and return the code that the new node has. Raises AuthenticationError, Broken."""
+        """Run the handshake as the inviting node, and return the code that the new node has. Raises
+        AuthenticationError, ChannelError.
+        """
         magic = await self._read_exactly(MAGIC_BYTES)
         if magic == OLDER_MAGIC:
             await self._read_exactly(OLDER_REST)  # with unread data, the kernel would discard the reply
             self._writer.write(LANGUAGE.magic + bytes(OLDER_REST))
             raise OtherVersion(
-                "its quorate is older, and a recording of what it asks for could be opened later. Nothing was given to it. "
+                "its quorate is older, and a recording of the exchange could be decrypted later. Nothing was given to it. "
                 "Install this version there, and type the same line again"
             )
         if magic != LANGUAGE.magic:
-            raise OtherVersion("it does not speak as an invitation of this version does")
+            raise OtherVersion("it does not use this version's invitation protocol")
         self._writer.write(magic)  # so that the new node can tell a wrong code from an older version
         hello = magic + await self._read_exactly(HELLO_BYTES - MAGIC_BYTES)
         reply, secret, self._seal = handshake.respond(LANGUAGE, hello, [handshake.Secret(code) for code in codes])
@@ -94,8 +96,8 @@ class EnrolmentChannel:
             raise TalkBroken(error.strerror or "the connection ended") from None
 
     async def receive(self, kind: type[_T]) -> _T | enrolment.Refusal:
-        """Receive a message of type `kind`, or a refusal. It is authenticated before it is decoded. Raises AuthenticationError,
-        Broken.
+        """Receive a message of type `kind`, or a refusal. It is authenticated before it is decoded. Raises
+        AuthenticationError, ChannelError.
         """
         assert self._seal is not None
         data = self._seal.open(await _await_read(frames.read(self._reader, self._bytes_max)))
@@ -112,10 +114,10 @@ class EnrolmentChannel:
 
 
 async def _await_read(reading: Coroutine[object, object, bytes]) -> bytes:
-    """Await a read from the connection. Raises TalkBroken if it fails."""
+    """Await a read from the connection. Raises ChannelError if it fails."""
     try:
         return await reading
     except asyncio.IncompleteReadError:
-        raise TalkBroken("it ended the connection") from None
+        raise TalkBroken("it closed the connection") from None
     except OSError as error:
         raise TalkBroken(error.strerror or str(error) or "the connection ended") from None

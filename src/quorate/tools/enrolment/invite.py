@@ -72,7 +72,7 @@ class Invitee(msgspec.Struct, frozen=True, kw_only=True):
     addresses: tuple[str, ...]
 
     def __repr__(self) -> str:
-        return f"Guest({self.name})"
+        return f"Invitee({self.name})"
 
 
 def addresses_of(settings: Settings, node: str) -> tuple[str, ...]:
@@ -161,7 +161,7 @@ class Listener:
             async with asyncio.timeout(TIMEOUT_SECONDS):
                 await self._send_files(EnrolmentChannel(reader, writer), peer)
         except (TalkBroken, TimeoutError) as error:
-            self._report(f"{peer}: the conversation ended early: {error or 'it fell silent'}")
+            self._report(f"{peer}: the exchange ended early: {error or 'it fell silent'}")
         finally:
             writer.close()
             if self._invitation.is_over:
@@ -197,7 +197,7 @@ class Listener:
         try:
             choice = await channel.receive(enrolment.Choice)
         except AuthenticationError:
-            raise TalkBroken("somebody changed a message on the way") from None
+            raise TalkBroken("a message was altered in transit") from None
         if isinstance(choice, enrolment.Refusal):
             self._report(f"{peer}: has not taken the files: {choice.why}")
             return
@@ -206,7 +206,7 @@ class Listener:
             self._report(f"{peer}: {reason}")
             await channel.send(enrolment.Refusal(why=reason))
             return
-        problem = "it did not say that they are written"
+        problem = "it did not confirm that it wrote them"
         try:
             await channel.send(enrolment.Key(text=self._key.text))
             reply = await channel.receive(enrolment.Written)
@@ -216,7 +216,7 @@ class Listener:
         finally:  # also if the peer went silent or the invitation timed out
             self._invitation.finish(choice.node, is_written=not problem)
             if problem:
-                advice = f"look there, and `quorate invite {choice.node}` again"
+                advice = f"check that node, and run `quorate invite {choice.node}` again"
                 self._report(f"{choice.node} ({peer}) was sent its files, but {problem}; {advice}")
             else:
                 self._report(f"{choice.node} ({peer}) has its files")
@@ -276,12 +276,12 @@ def run_invitation(
         raise CommandFailed(
             Exit.INSUFFICIENT_PRIV,
             f"{WRONG_CODES_MAX} wrong codes, so the invitation is over{invitation.format_missing()}; "
-            "if nobody here mistyped it, somebody else tries",
+            "if nobody here mistyped it, somebody else is guessing codes",
         )
     if missing := invitation.format_missing():
         outcome = (Exit.TIMEOUT, "the time is over") if invitation.waiting else (Exit.ERROR, "the invitation is over")
         raise CommandFailed(outcome[0], f"{outcome[1]}{missing}; `quorate invite` makes a new one")
-    click.echo("All that were invited have fetched their files.")
+    click.echo("All invited nodes have fetched their files.")
     return Exit.OK
 
 
@@ -297,7 +297,7 @@ def nodes_to_invite(settings: Settings, names: Sequence[str], online: Collection
         if name not in others:
             raise CommandFailed(
                 Exit.NOSUCH,
-                f"{name} is no node in {settings.source}; write it there first (there are {', '.join(others)})",
+                f"{name} is not a node in {settings.source}; write it there first (there are {', '.join(others)})",
             )
     nodes = list(dict.fromkeys(names)) or [name for name in others if name not in online]
     if not nodes:

@@ -32,7 +32,7 @@ class TransferKey(msgspec.Struct, frozen=True, kw_only=True):
     marks: tuple[str, ...]
 
     def __repr__(self) -> str:
-        return "Carried(...)"
+        return "TransferKey(...)"
 
 
 def load_transfer_key(settings: Settings) -> TransferKey:
@@ -85,7 +85,7 @@ def engine_files(settings: Settings, text: str) -> list[tuple[Path, bytes, int]]
     try:
         key = base64.b64decode(text, validate=True)
     except binascii.Error:
-        raise ValueError("this is no key of Corosync") from None
+        raise ValueError("this is not a Corosync key") from None
     key_file_option = "" if str(path) == corosync_conf.KEY_FILE_DEFAULT else os.path.abspath(path)
     return [
         (path, key, 0o400),

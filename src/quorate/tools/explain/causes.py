@@ -1,7 +1,8 @@
 """Builds an `Explanation` of one resource's placement from the reasons that the scheduler recorded.
 
-Each cause (a `Because`) names its constraint, attribute, failure or option. `quorate explain` formats the result as
-text or JSON.
+Each cause (an `ExplainedCause`) names its constraint, attribute, failure or option. `quorate explain` formats the
+result as text or JSON. `ws` is the scheduler's working set (the unpacked CIB), and a `view` is the `Explanation` of one
+primitive.
 """
 
 from __future__ import annotations

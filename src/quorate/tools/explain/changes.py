@@ -1,6 +1,8 @@
-"""Edits that `trials` applies to a copy of the CIB, to ask the scheduler what each would lead to.
+"""Edits that `trials` applies to a copy of the CIB, so that `quorate explain` can ask the scheduler what each would
+lead to.
 
-Some functions edit the CIB `root` directly. Those named `..._edit` return a function that does so.
+Some functions edit the CIB `root` directly. Those named `..._edit` return a function that does so. `ws` is the
+scheduler's working set (the unpacked CIB).
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The data types of `quorate explain`, and helpers that find the details of a cause.
 
-An `Explanation` covers one primitive. It consists of causes (`Because`), each of which names its constraint, attribute,
-failure or option.
+An `Explanation` covers one primitive. It consists of causes (`ExplainedCause`), each of which names its constraint,
+attribute, failure or option. `ws` is the scheduler's working set (the unpacked CIB).
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """`quorate explain` without a resource name: the state of all resources, problems first.
 
-For a running cluster, the output begins with the most important points about the cluster as a whole
-(`core.doctor.summary`). Then each resource gets one line, with the cause if it does not run.
+For a running cluster, the output begins with the most important points about the cluster as a whole (each a `Point`
+from `core.doctor.summary`). Then each resource gets one line, with the cause if it does not run.
 """
 
 from __future__ import annotations
@@ -137,7 +137,7 @@ def _format_lines(points: tuple[Point, ...], lines: list[OverviewLine], now: int
     for line in lines:
         yield f"{line.resource:{width}}  {_format_state(line)}"
     yield (
-        "`quorate explain NAME` says more of one, and what would change it." if lines else "No resource is configured."
+        "`quorate explain NAME` explains one resource, and what would move it." if lines else "No resource is configured."
     )
 
 

@@ -1,6 +1,7 @@
 """Finds out why a resource does not run, what its start waits for, and what keeps the cluster from acting on it.
 
-`causes` calls these functions to fill in an `Explanation`. Each result is a `Because`, which describes one cause.
+`causes` calls these functions to fill in an `Explanation` (`view`) for `quorate explain`. Each result is an
+`ExplainedCause`, which describes one cause. `ws` is the scheduler's working set (the unpacked CIB).
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from quorate.model.words import in_words
 from . import explanation
 from .explanation import FAILURE, Because, Explanation, fencing_cause, kind_of
 
+# the subject of the scheduler's reason -> the setting that is shown for it
 _STOPPED_BY_FAILURE = {"on-fail=stop": "on-fail=stop", "remote reset": "reconnect_interval"}
 
 

@@ -1,7 +1,7 @@
 """Formats the result of `quorate explain` as sentences.
 
-Each sentence is built from one cause (`Because`) or one `Trial`, a change that was tried on a copy of the CIB. This
-module adds no information of its own.
+Each sentence is built from one cause (`ExplainedCause`) or one `Trial`, a change that was tried on a copy of the CIB. A
+`view` is the `Explanation` of one primitive. This module adds no information of its own.
 """
 
 from __future__ import annotations
@@ -51,12 +51,12 @@ def _format_primitive(view: Explanation, node: str | None) -> Iterator[str]:
     for because in (*view.blocked, *view.failures):
         yield f"  {format_cause(because)}"
     for because in view.not_running:
-        yield f"  {'does not go on' if view.running_on and not lost_node_state(view) else 'does not run'}: {format_cause(because)}"
+        yield f"  {'does not keep running' if view.running_on and not lost_node_state(view) else 'does not run'}: {format_cause(because)}"
     for because in view.not_promoted:
         yield f"  is not promoted: {format_cause(because)}"
     for because in view.awaited:
         prerequisite = f"{because.node} is fenced" if because.kind == "fencing" else format_cause(because)
-        yield f"  first {prerequisite}; where that fails, the start does not come"
+        yield f"  first {prerequisite}; if that fails, it does not start"
     for node_view in sorted(view.nodes, key=lambda node_view: node_view.verdict != "chosen"):
         if node is None or node_view.node == node or node_view.verdict == "chosen":
             yield from _format_node(node_view)

@@ -1,7 +1,8 @@
-"""Finds out what would move a resource, by applying each likely change to a copy of the CIB and running the scheduler
-again.
+"""Finds out for `quorate explain` what would move a resource, by applying each likely change to a copy of the CIB and
+running the scheduler again.
 
 One such run is a trial. Nothing is guessed: a change is reported only if the scheduler decides differently with it.
+`ws` is the scheduler's working set (the unpacked CIB), and a `view` is the `Explanation` of one primitive.
 """
 
 from __future__ import annotations
@@ -263,8 +264,8 @@ def _changes_for_cause(
     """Yield the changes that remove one cause.
 
     If a constraint refers to a resource that is stopped on purpose, starting that resource comes before removing the
-    constraint. If that resource has only failed (`needed`), the constraint is left alone. Deleting what protects data
-    is never suggested: nothing is offered for DRBD's ban, and for a ticket only the way to grant it.
+    constraint. If that resource has only failed (`dependencies`), the constraint is left alone. Deleting what protects
+    data is never suggested: nothing is offered for DRBD's ban, and for a ticket only the way to grant it.
     """
     kind, subject, other = because.kind, because.subject, because.resource
     disabled = None

@@ -1,5 +1,6 @@
 """The configuration history: who changed what, the configuration at any time, and how to restore it.
 
-`reader` reads what `host/manager/history` has written, and what a node had and the cluster did not choose. `difference` puts it
-into words, `restore` makes a change of it, `cli/history` is the command. What went wrong, and not what was changed, is in `incidents`.
+`reader` reads the history that `host/manager/history` has written, including configurations that a node had but the
+cluster did not adopt. `difference` formats the difference between two versions, `restore` builds the change that
+restores a version, and `cli/history` is the command. Failures, as opposed to configuration changes, are in `incidents`.
 """

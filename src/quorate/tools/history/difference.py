@@ -1,4 +1,7 @@
-"""Formats the difference between two configurations in crm shell syntax. Values that look like secrets are masked."""
+"""Formats the difference between two configurations in crm shell syntax, for the configuration history.
+
+Values that look like secrets are masked.
+"""
 
 from __future__ import annotations
 
@@ -69,6 +72,7 @@ def _sections(configuration: Element) -> _Sections:
 
 
 def _prune(sections: _Sections, other: _Sections) -> Element:
+    """Build a configuration from the elements of `sections` that are not in `other`."""
     equal = {text for _, children in other for text, _ in children}
     configuration = etree.Element("configuration")
     for section, children in sections:

@@ -54,9 +54,9 @@ OLDEST_NOTE = "the oldest configuration that is kept"
 class Entry(msgspec.Struct, kw_only=True):
     """One configuration in the history."""
 
-    at: int
+    at: int  # Unix time in seconds; 0 if it is unknown.
     number: str = ""  # The epoch, with ~ appended if a later entry has the same; "" if it is unknown.
-    position: Position | None = None
+    position: Position | None = None  # Its position in the replicated log.
     node: str = ""
     user: str = ""
     command: str = ""
@@ -64,8 +64,8 @@ class Entry(msgspec.Struct, kw_only=True):
     fork: str = ""  # The name of the fork that this configuration replaced, if any.
     problem: str = ""  # Why the configuration cannot be rebuilt.
     epoch: str = ""
-    packed: bytes = b""  # The compressed CIB.
-    before: bytes = b""  # The compressed previous CIB; b"" if it is unknown.
+    packed: bytes = b""  # b"" if the CIB cannot be rebuilt.
+    before: bytes = b""  # b"" if the previous CIB is unknown.
     is_by_agent: bool = False  # A resource agent may have made the change, in which case `user` means nothing.
     # A step of a node upgrade: it has a number, but changes nothing that users configured.
     is_step: bool = False
@@ -177,7 +177,7 @@ def _file_entries(records: Iterator[history.Record | Unreadable]) -> Iterator[En
         if isinstance(record, HistorySnapshot):
             cib, reason = _try_parse(record.document), "its document is damaged"
         elif cib is not None and (replay_error := _replay_step(cib, record)):
-            cib, reason = None, f"a change before it cannot be carried out again ({replay_error})"
+            cib, reason = None, f"a change before it cannot be replayed ({replay_error})"
         last_at = entry.at
         if cib is None:
             entry.problem = reason
@@ -295,7 +295,7 @@ def _assign_numbers(history_entries: list[Entry]) -> None:
 
 
 # Forks: configurations that this node had and the cluster did not adopt. A note beside a fork records the lost changes.
-# Viewing the fork acknowledges the note.
+# Viewing the fork marks the note as seen.
 
 
 class StoredFork(msgspec.Struct, frozen=True, kw_only=True):
@@ -370,4 +370,4 @@ def _write_note(path: Path, note: LossNote) -> None:
     try:
         atomic_file.write(target, encode_note(note), 0o600)
     except OSError as error:
-        raise CommandFailed(Exit.CANTCREAT, f"{target}: {error.strerror}; the loss goes on being told") from None
+        raise CommandFailed(Exit.CANTCREAT, f"{target}: {error.strerror}; the lost changes will still be reported") from None

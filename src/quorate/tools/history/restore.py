@@ -1,8 +1,8 @@
 """Builds the change that restores an earlier configuration, and previews what the cluster would do with it.
 
-`quorate history restore` uses this. The set of nodes does not change: only the attributes of nodes are restored.
-Whatever the cluster protects from accidental removal (`core/replication/guard`) also stays, as the trial run on a copy
-shows.
+`quorate history restore` uses this. The set of nodes does not change: only the attributes of nodes are restored. The
+change is tried on a copy of the CIB first, so the preview also keeps whatever the cluster protects from accidental
+removal (`core/replication/guard`).
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ class Restoration(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def with_past_configuration(present: Cib, past: Cib, sections: Collection[str] = ()) -> Cib:
-    """Return `present` with the configuration of `past`, or with only the given sections of it."""
+    """Return `current_cib` with the configuration of `past_cib`, or with only the given sections of it."""
     target, past = present.copy(), without_internal_sets(past)
     for name in sections or CONFIGURATION_SECTIONS:
         new = past.section(name)
@@ -76,7 +76,7 @@ def with_changes_of(present: Cib, base: Cib, fork: Cib) -> Cib:
     try:
         merged = apply_changes(without_internal_sets(base), without_internal_sets(fork), present)
     except EditConflict as failure:
-        message = f"The cluster has changed the same places since{failure.place}; look at both, and choose by --whole or by hand"
+        message = f"The cluster has changed the same places since{failure.place}; compare both, then use --whole or merge by hand"
         raise CommandFailed(Exit.OLD, message) from None
     target.root.replace(target.configuration, merged)
     target.touch()

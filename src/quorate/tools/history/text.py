@@ -44,7 +44,7 @@ def format_brief(entry: Entry) -> list[str]:
     """Return an entry's heading and the first lines of its diff. Return nothing for the cluster's internal bookkeeping."""
     if entry.command == ITSELF and entry.before and not changes_of(entry):
         return []
-    # keeps the changed lines and the line that names their object
+    # Keep only the changed lines and the line that names their object.
     changed = [line for line in changes_of(entry) if not line.startswith("   ")]
     shown = changed if len(changed) <= BRIEF_LINES else changed[: BRIEF_LINES - 1]
     lines = [format_heading(entry), *(f"         {line}" for line in shown)]

@@ -1,8 +1,8 @@
-"""Integrates an installed quorate into the machine. `quorate setup` does this, and the Debian package uses the same
-tables.
+"""Integrates an installed quorate into the machine.
 
-This module finds the directory below which the installation has its commands, pages and agents.
-`layout` says what belongs where, and `cli/setup` puts it there and takes it away.
+`layout` defines which file goes where, and `cli/setup` (`quorate setup`) installs and removes the files. The Debian
+package uses the same tables. This module finds the installation prefix: the directory that holds the commands, manual
+pages and agents.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from quorate.base.locations import prefixes
 
 
 def prefix() -> Path:
+    """Return the installation prefix. Raises FileNotFoundError if the installation is incomplete."""
     for candidate in prefixes():
         if (candidate / "share" / "quorate").is_dir():
             return candidate

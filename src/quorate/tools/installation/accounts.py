@@ -79,5 +79,5 @@ def create_account(account: Account, root: Path = Path("/")) -> str:
     except OSError as error:
         return f"{program}: {error.strerror}"
     return (
-        "" if result.returncode == 0 else result.stderr.strip() or f"{program} ended with exit code {result.returncode}"
+        "" if result.returncode == 0 else result.stderr.strip() or f"{program} exited with code {result.returncode}"
     )

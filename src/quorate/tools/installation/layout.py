@@ -1,9 +1,8 @@
-"""Defines where the parts of an installation go on the machine.
+"""Defines where the files of an installation go on the machine, for `quorate setup` and the Debian package.
 
-These are the links for commands, manual pages, completions and agents, and the systemd units.
-
-`root` is the machine's root directory, or a directory with a machine image. `installed` is the prefix of the
-installation on that machine (a virtual environment, /usr/local, or the package's /usr/lib/quorate).
+These are the links for commands, manual pages, completions and agents, and the systemd units. In all functions, `root`
+is the machine's root directory or a directory with a machine image, and `prefix` is the prefix of the installation on
+that machine (a virtual environment, /usr/local, or the package's /usr/lib/quorate).
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ OWN_PROVIDER = "quorate"
 DAEMONS_OF_DEBIAN, DAEMONS_ELSEWHERE = (
     Path("/usr/lib/pacemaker"),
     Path("/usr/libexec/pacemaker"),
-)  # where pcs and crmsh call them
+)  # where pcs and crmsh call Pacemaker's daemons
 UNITS = Path("/etc/systemd/system")
 RESTARTS = Path(
     "/etc/needrestart/restart.d"
@@ -33,7 +32,7 @@ RESTARTS = Path(
 UNITS_OF_PACKAGES = (
     Path("/lib/systemd/system"),
     Path("/usr/lib/systemd/system"),
-)  # a unit of the same name in UNITS would override these
+)  # a unit of the same name in LOCAL_UNIT_DIR would override these
 ALIAS = "pacemaker.service"
 SHARED = (
     "share/man/man8",
@@ -207,6 +206,7 @@ def has_systemd() -> bool:
 
 
 def start_command() -> str:
+    """Return the command with which the user starts a node on this machine."""
     if has_systemd() and any((directory / UNIT).exists() for directory in (UNITS, *UNITS_OF_PACKAGES)):
         return "systemctl enable --now quorate"
     return "quorate run"

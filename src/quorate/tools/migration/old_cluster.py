@@ -54,7 +54,7 @@ def read_conf(path: Path) -> Section:
             Exit.DATAERR, f"{path} is longer than {limit}; shorten it, or name another file with --corosync-conf"
         )
     if b"\0" in data:
-        raise CommandFailed(Exit.DATAERR, f"{path} is no corosync.conf; name the right file with --corosync-conf")
+        raise CommandFailed(Exit.DATAERR, f"{path} is not a corosync.conf; name the right file with --corosync-conf")
     try:
         return corosync_conf.parse(visible(data.decode("utf-8-sig", errors="replace")), str(path))
     except corosync_conf.ConfError as error:
@@ -84,7 +84,7 @@ def _parse_cib(data: bytes, source: str) -> Cib:
     try:
         return Cib.parse(data)
     except CibError as error:
-        raise CommandFailed(Exit.DATAERR, f"{source} is no usable CIB: {error}") from None
+        raise CommandFailed(Exit.DATAERR, f"{source} is not a usable CIB: {error}") from None
 
 
 def running_cib() -> Cib | None:
@@ -120,7 +120,7 @@ def run(command: Sequence[str], seconds: int) -> str:
         raise CommandFailed(Exit.OSERR, f"{' '.join(command)}: {error}") from None
     if result.returncode:
         output = " ".join((result.stderr or result.stdout).split())
-        raise CommandFailed(Exit.ERROR, f"{' '.join(command)} ended with {result.returncode}: {output}")
+        raise CommandFailed(Exit.ERROR, f"{' '.join(command)} exited with code {result.returncode}: {output}")
     return result.stdout
 
 

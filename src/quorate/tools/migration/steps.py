@@ -81,7 +81,7 @@ def find_conflicts(settings: Settings, target: Path, text: str, key: str | None)
     """Yield a description of each existing file or state that the import would replace with something different."""
     for path, content in ((target, text), (Path(settings.key_file), key)):
         if content is not None and path.exists() and path.read_text(errors="replace") != content:
-            yield f"{path} exists and says something else"
+            yield f"{path} exists with different content"
     if not _is_untouched(Path(settings.state_dir) / "cib"):
         yield f"{settings.state_dir} holds the configuration of a cluster that has run here"
 
@@ -202,7 +202,7 @@ def hold(undo: bool) -> list[str]:
         return ["Pacemaker manages the services again."]
     old_cluster.run_pacemaker_command("crm_attribute", *_OPTION, "--update", "true")
     old_cluster.run_pacemaker_command("crm_resource", "--wait", f"--timeout={WAIT_SECONDS}", seconds=WAIT_SECONDS + 60)
-    return ["Pacemaker leaves the services alone (maintenance-mode=true). They run on, and nobody watches them."]
+    return ["Pacemaker leaves the services alone (maintenance-mode=true). They keep running, unmonitored."]
 
 
 def switch(config: Path, undo: bool) -> list[str]:
@@ -218,11 +218,11 @@ def switch(config: Path, undo: bool) -> list[str]:
         raise CommandFailed(Exit.NOSUCH, "this node has no imported configuration; run `quorate import` first")
     cib = old_cluster.running_cib()
     if cib is None and old_cluster.is_running("pacemakerd"):
-        raise CommandFailed(Exit.DISCONNECT, "Pacemaker runs here and cannot be asked (cibadmin --query); see its log")
+        raise CommandFailed(Exit.DISCONNECT, "Pacemaker runs here and cannot be queried (cibadmin --query); see its log")
     if cib is not None and not options_at(cib, int(time.time())).maintenance_mode:
         raise CommandFailed(
             Exit.UNSAFE,
-            "Pacemaker still manages the services and would stop them with itself; run `quorate import hold` first, on one node",
+            "Pacemaker still manages the services and would stop them when it stops; run `quorate import hold` first, on one node",
         )
     _check_no_dlm()
     _check_readiness(settings)
@@ -282,7 +282,7 @@ def _check_held(settings: Settings) -> None:
         if not options_at(backend.cib(), int(time.time())).maintenance_mode:
             raise CommandFailed(
                 Exit.UNSAFE,
-                "quorate manages the services and would stop them with itself; run `quorate import manage --undo` first",
+                "quorate manages the services and would stop them when it stops; run `quorate import manage --undo` first",
             )
 
 
@@ -293,8 +293,8 @@ def _swap_units(to_stop: Sequence[str], to_start: Sequence[str]) -> list[str]:
     if not has_systemd():
         stops, starts = ", then ".join(to_stop), ", then ".join(to_start)
         return [
-            f"systemd does not run here. By what supervises your services: end {stops}; start {starts}. See to the next boot, too.",
-            "By hand quorate is started with `quorate run`, and ended with `quorate stop`.",
+            f"systemd does not run here. With your service manager, stop {stops}; start {starts}. Configure the next boot too.",
+            "To run quorate by hand, start it with `quorate run` and stop it with `quorate stop`.",
         ]
     commands = [["systemctl", "disable", "--now", *to_stop], ["systemctl", "enable", "--now", *to_start]]
     for number, command in enumerate(commands):
@@ -313,7 +313,7 @@ def manage(config: Path, undo: bool, forced: bool) -> list[str]:
     with closing(open_backend(call)) as backend:
         if undo:
             _set_option(call, "maintenance-mode", "true")
-            return ["quorate leaves the services alone (maintenance-mode=true). They run on, and nobody watches them."]
+            return ["quorate leaves the services alone (maintenance-mode=true). They keep running, unmonitored."]
         status = backend.status(cib=False)
         unswitched = [node.name for node in status.nodes if not (node.manager and node.synced)]
         missing = [] if forced else _missing_services(settings, active_nodes_by_resource(backend.cib()), unswitched)

@@ -1,6 +1,6 @@
-"""Format exit codes, times and nested lists as Pacemaker's tools print them.
+"""Formats exit codes, times, nested lists and the fencing history as Pacemaker's tools print them.
 
-Source: output of crm_mon and crm_resource (2.1.5 and 3).
+The formats follow the output of crm_mon and crm_resource (2.1.5 and 3).
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Builds the warning lines at the top of the cluster status: what is down, and what the loss of one more node would
 take down.
 
-The lines come from the points (summary findings) of `quorate.core.doctor.summary`. A point is left out if one of the
-manager's own warnings covers it in more detail.
+The lines come from the points (summary findings) of the health check in `quorate.core.doctor.summary`. A point is left
+out if the manager (the node's cluster daemon) covers it in more detail in one of its own warnings.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ _COVERED_BY_MANAGER = (
 
 
 def headlines(cib: etree._Element, now: int, reply: StatusReply, *, is_down: bool = False) -> tuple[str, ...]:
-    """Return the headlines, the most important first. With `is_down`, return only those about what is down."""
+    """Return the headlines, the most important first. With `outages_only`, return only those about what is down."""
     # imported late: it loads much of the core, and only a live status needs it
     from quorate.core.doctor import verdict
 
@@ -50,7 +50,7 @@ def first_lines(cib: etree._Element, now: int, reply: StatusReply, more: Iterabl
     """Return all lines at the top of a status.
 
     They say what is down, what the manager waits for, and what the next loss would take down. The manager's other
-    warnings follow, and then `more`.
+    warnings follow, and then `extra_lines`.
     """
     from quorate.core.doctor import Rank, verdict
 

@@ -1,4 +1,4 @@
-"""Renders the cluster status as one HTML page, with the sections of the text output as nested lists."""
+"""Renders the cluster status for crm_mon as one HTML page, with the sections of the text output as nested lists."""
 
 from __future__ import annotations
 

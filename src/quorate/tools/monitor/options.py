@@ -54,13 +54,13 @@ class ShownParts(msgspec.Struct, kw_only=True):
     """The sections and details that `crm_mon` shows."""
 
     sections: set[str] = msgspec.field(default_factory=lambda: set(TEXT_DEFAULT))
-    by_node: bool = False
-    inactive: bool = False
+    by_node: bool = False  # group resources by node
+    inactive: bool = False  # also list inactive resources
     detail: bool = False
     brief: bool = False
-    timing: bool = False
+    timing: bool = False  # show the times of operations
     fence_level: int = 1  # 0: none, 1: failed and pending, 2: also successful, 3: all
-    ban_prefix: str = ""
+    ban_prefix: str = ""  # show only bans whose id begins with this
     description: bool = False  # show the descriptions of resources everywhere, not only in the list by node
     only_node: str | None = None  # a name or a tag
     only_resource: str | None = None  # a name or a tag
@@ -181,7 +181,7 @@ def on_key(shown: ShownParts, letter: str) -> bool:
 
 
 def help_page(shown: ShownParts, texts: dict[str, str]) -> str:
-    """Return the page that lists the keys. `texts` holds the description of each short option."""
+    """Return the page that lists the keys. `descriptions` holds the description of each short option."""
     lines = ["Display option change mode", ""]
     for key in KEYS:
         mark = str(shown.fence_level) if key.letter == "m" else "*" if key.is_on(shown) else " "

@@ -1,11 +1,8 @@
-"""Facts that the status shows about a resource: whether it is active, on which nodes, in which state, and with which
+"""Queries about a resource for the status display: whether it is active, on which nodes, in which state, and with which
 remarks.
 
 Everything is read from an unpacked `WorkingSet` (the scheduler's view of the CIB); the renderers only lay it out. A
-"collective" is a group, clone or bundle.
-
-Source: crm_mon's manual and its output on the test vectors. `instance_stands_alone` has the rule for when a clone
-instance is listed on its own line.
+"collective" is a group, clone or bundle. The behaviour follows crm_mon's manual and its output on the test vectors.
 """
 
 from __future__ import annotations
@@ -17,6 +14,7 @@ from lxml import etree
 from quorate.core.scheduler.working_set import BundleReplica, Node, Resource, ResourceVariant, Role, WorkingSet
 from quorate.model.reports import exit_description
 
+# two values of `rc-code` and one of `op-status`
 INVALID_PARAMETER, NOT_INSTALLED, NOT_INSTALLED_STATUS = "2", "5", "7"
 
 
@@ -28,7 +26,7 @@ def display_id(rsc: Resource) -> str:
 def is_active(rsc: Resource, *, wholly: bool) -> bool:
     """Return whether a resource is active.
 
-    With `wholly`, every part of a collective must be active; otherwise one active part is enough.
+    With `fully`, every part of a collective must be active; otherwise one active part is enough.
     """
     if rsc.kind is ResourceVariant.PRIMITIVE:
         return any(node.unclean or node.online or not rsc.managed for node in rsc.running_on)
@@ -79,7 +77,7 @@ def nodes_of(rsc: Resource) -> list[Node]:
 
 
 def runs_on_any(rsc: Resource, only: frozenset[str] | None) -> bool:
-    """Return whether the resource is active on one of the nodes named in `only`. None means no filter."""
+    """Return whether the resource is active on one of the named nodes. None means no filter."""
     return only is None or any(node.name in only for node in nodes_of(rsc))
 
 
@@ -194,8 +192,8 @@ def format_primitive(
 ) -> str:
     """Return a primitive's status line: `name (agent): State node (remarks) (description)`, with tabs around the agent.
 
-    The description is included if `described` is set, if the node is omitted, or if the resource is active on several
-    nodes.
+    The description is included if `with_description` is set, if the node is omitted, or if the resource is active on
+    several nodes.
     """
     if len(rsc.running_on) > 1:
         node = None  # all the nodes are listed together at the end of the line

@@ -1,7 +1,8 @@
-"""The cluster status as a single value: the unpacked CIB plus the facts that the CIB does not hold.
+"""The cluster status as a single value: the unpacked CIB plus the data that the CIB does not hold.
 
-`build` takes a CIB and, for a live cluster, the manager's `StatusReply`. All crm_mon renderers get their data from this
-module. It makes no scheduling decisions; it only looks up which operations, failures, bans and fencing events to show.
+`build_status` takes a CIB and, for a live cluster, the `StatusReply` of the manager (the node's cluster daemon). All
+crm_mon renderers get their data from this module. It makes no scheduling decisions; it only looks up which operations,
+failures, bans and fencing events to show.
 """
 
 from __future__ import annotations
@@ -112,7 +113,7 @@ class ResourceHistory(msgspec.Struct, frozen=True, kw_only=True):
 
     id: str
     resource: Resource | None
-    threshold: int
+    threshold: int  # the migration-threshold
     fail_count: int
     last_failure: int
     operations: tuple[HistoryOperation, ...]  # if empty, only the fail count is shown
@@ -135,8 +136,8 @@ class ShownFailure(msgspec.Struct, frozen=True, kw_only=True):
     exec_ms: int | None
     queue_ms: int | None
     raw_reason: str  # as recorded; "none" and "" mean that there is no reason
-    exec_text: str | None
-    queue_text: str | None
+    exec_text: str | None  # `exec-time` as recorded
+    queue_text: str | None  # `queue-time` as recorded
     localized_reason: Said = ""  # the exit reason as a localizable message, with its message code
 
 

@@ -164,7 +164,7 @@ def _may_run(ws: WorkingSet, rsc: Resource | None) -> bool:
 
 
 def _degraded_reason(ws: WorkingSet, resource: str, name: str) -> str | None:
-    """Return why the resource is degraded on the node `name`: "" if it is healthy, None if that is not known."""
+    """Return why the resource is degraded on a node: "" if it is healthy, None if that is not known."""
     node = ws.node_by_name.get(name)
     return None if node is None or not node.online else degraded_reason(ws.cib, resource, node.id)
 
@@ -175,6 +175,7 @@ def _has_link(node: Node, attribute: str) -> bool | None:
 
 
 def _paths(ws: WorkingSet, export_id: str) -> tuple[Path, ...]:
+    """Return the paths to a volume, with the direct one first."""
     active = [
         (rsc.role is not Role.PROMOTED, node.name)
         for rsc in _instances(ws, export_id)
@@ -194,7 +195,7 @@ def _instances(ws: WorkingSet, export_id: str) -> list[Resource]:
 def _is_unsure(ws: WorkingSet, export_id: str, paths: tuple[Path, ...]) -> bool:
     """Return whether clients may still reach a volume through a lost controller.
 
-    This is not the case if an online controller has the best path, because the other controller forwards all I/O to
+    This is not the case if an online controller has the direct path, because the other controller forwards all I/O to
     that one.
     """
     return not any(path.is_best for path in paths) and any(_may_run(ws, rsc) for rsc in _instances(ws, export_id))

@@ -14,6 +14,7 @@ from .status import ClusterStatus, is_mixed_version
 
 
 class Summary(msgspec.Struct, frozen=True, kw_only=True):
+    """The values that crm_mon shows under "Cluster Summary"."""
     stack: str
     pacemaker_running: bool
     dc: Node | None

@@ -375,7 +375,7 @@ def _is_recent_failure_fencing(record: protocol.FenceRecord, now: int) -> bool:
 def format_fencing(record: protocol.FenceRecord, later: str = "") -> str:
     """Return the status line of a fencing event.
 
-    `later` says what has since resolved a failed fencing. If a resource failure caused the fencing, the cause is
+    `resolution` says what has since resolved a failed fencing. If a resource failure caused the fencing, the cause is
     appended last, so that the text before it matches crm_mon's.
     """
     return _format_fencing_outcome(record) + later + (f": {record.cause}" if failed_resource(record.why) else "")

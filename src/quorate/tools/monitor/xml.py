@@ -214,12 +214,9 @@ def add_resource_element(
 ) -> None:
     """Add the element of a resource to `parent`.
 
-    `only` holds the resource names to show, or None for all.
-
-    `nodes` holds the node names to show, or None for all. Clone instances and bundle replicas that run only on other
-    nodes are left out.
-
-    `described` adds the description from the configuration.
+    `name_filter` holds the resource names to show, and `node_filter` the node names; None means all. Clone instances
+    and bundle replicas that run only on other nodes are left out. `with_description` adds the description from the
+    configuration.
     """
     if not _matches_filter(rsc, only):
         return

@@ -57,7 +57,7 @@ def execute(call: Invocation) -> int:
 def _execute(call: Invocation) -> int:
     name = os.path.basename(call.name).removesuffix(".cgi")
     if name not in COMMANDS and name not in DAEMONS:
-        call.error(f"{call.name}: unknown command; known are {', '.join(sorted(COMMANDS))}")
+        call.error(f"{call.name}: unknown command; the commands are {', '.join(sorted(COMMANDS))}")
         return Exit.USAGE
     try:
         return int(command_module(name).main(call))

@@ -1,4 +1,8 @@
-"""`python -m quorate.tools.pacemaker_commands NAME ARGS...`: the whole program in this process (no tool server, or an offline CIB)."""
+"""Runs one Pacemaker-compatible command entirely in this process: `python -m quorate.tools.pacemaker_commands NAME
+ARGS...`.
+
+This is used for an offline CIB, or if there is no tool server (the resident process that normally runs the commands).
+"""
 
 from __future__ import annotations
 

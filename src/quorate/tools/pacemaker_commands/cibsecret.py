@@ -27,11 +27,11 @@ TABLE = OptionTable(
     "manage sensitive information in the CIB",
     (opt("C", "Don't read or write the CIB"), *APPLICATION_OPTIONS),
     usage="[-C] set|get|check|stash|unstash|delete|sync [RESOURCE PARAMETER [VALUE]]",
-    notes="set RESOURCE PARAMETER VALUE: the value on all nodes, lrm:// in the CIB (VALUE - is read from standard input).\n"
-    "get, check RESOURCE PARAMETER: the value of this node; whether it is what was set.\n"
-    "stash, unstash RESOURCE PARAMETER: from the CIB into the files, and back.\n"
-    "delete RESOURCE PARAMETER: out of both. sync: what this node has, to all others.\n\n"
-    "A node that is not up gets the values when it comes back, before it can start anything. A changed value restarts nothing.",
+    notes="set RESOURCE PARAMETER VALUE: store the value on all nodes and lrm:// in the CIB (VALUE - is read from standard input).\n"
+    "get, check RESOURCE PARAMETER: print this node's value; check that it is unchanged.\n"
+    "stash, unstash RESOURCE PARAMETER: move the value from the CIB into the files, and back.\n"
+    "delete RESOURCE PARAMETER: remove it from both. sync: send this node's values to all others.\n\n"
+    "An offline node gets the values when it comes back, before it can start anything. A changed value restarts nothing.",
 )
 _ARGUMENT_COUNTS = {"set": 3, "get": 2, "check": 2, "stash": 2, "unstash": 2, "delete": 2, "sync": 0}
 
@@ -42,9 +42,9 @@ def main(call: Invocation, parsed: ParsedArgs) -> int:
     if _ARGUMENT_COUNTS.get(verb) != len(args):
         known = "set, get, check, stash, unstash, delete, sync"
         problem = (
-            f"{verb} takes {_ARGUMENT_COUNTS[verb]} words"
+            f"{verb} takes {_ARGUMENT_COUNTS[verb]} arguments"
             if verb in _ARGUMENT_COUNTS
-            else f"{verb or 'nothing'} is none of {known}"
+            else f"{verb or 'nothing'} is not one of {known}"
         )
         raise CommandFailed(Exit.USAGE, f"{problem}; see cibsecret --help")
     without_cib = "C" in parsed
@@ -165,7 +165,7 @@ class _Session:
     def unstash(self) -> int:
         if self._cib_value() != MARK:
             raise CommandFailed(
-                Exit.NOSUCH, f"{self.parameter} of {self.resource} is no secret in the CIB: nothing to unstash"
+                Exit.NOSUCH, f"{self.parameter} of {self.resource} is not a secret in the CIB: nothing to unstash"
             )
         self._write_to_cib(self.read_local())
         return self.distribute(None)
@@ -184,7 +184,7 @@ def _sync(call: Invocation) -> int:
     local_secrets = decode_msgpack(answer.data, list[Secret])
     resource_secrets = [
         secret for secret in local_secrets if ":" not in secret.resource
-    ]  # the cluster's own secrets follow a separate rule
+    ]  # the cluster's own secrets (with ":" in the resource name) are not synced by this command
     return _replicate(call, resource_secrets)
 
 

@@ -39,7 +39,7 @@ def main(call: Invocation) -> int:
     if not {"-s", "-n", "-a"} & set(options) or "-h" in options:
         refused = [name for name in options if name[1:] in _UNSUPPORTED_OPTIONS]
         if refused:
-            call.error(f"{call.name}: {refused[0]} is not for the embedded engine: see -h")
+            call.error(f"{call.name}: {refused[0]} is not supported by the embedded engine: see -h")
             return 1
         call.out.write(USAGE)
         return 0

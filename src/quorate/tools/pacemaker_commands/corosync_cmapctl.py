@@ -14,7 +14,7 @@ from ..invocation import Invocation
 USAGE = """
 usage:  corosync-cmapctl [-b] [-gq] [-m map] [params...]
 
-    quorate's answer for its embedded engine, to read only; with Corosync the real command answers.
+    quorate's read-only version for its embedded engine; with Corosync the real command runs.
 
 Get key:
     corosync-cmapctl [-b] -g key_name...
@@ -50,7 +50,7 @@ def main(call: Invocation) -> int:
         return 0
     refused = [name for name in options if name[1] in _UNSUPPORTED_OPTIONS]
     if refused:
-        call.error(f"{call.name}: {refused[0]}: the embedded engine's facts are to read only. Error CS_ERR_ACCESS")
+        call.error(f"{call.name}: {refused[0]}: the embedded engine's keys are read-only. Error CS_ERR_ACCESS")
         return 1
     if "-g" in options and not key_names:
         call.error("Expected key after options")

@@ -27,8 +27,8 @@ corosync-quorumtool <options>
   -h             show this help text
   -V             show version and exit
 
-  This is quorate's answer for its embedded engine; with Corosync the real command answers.
-  Votes and expected votes stand in quorate.toml and are not changed here (-v, -n, -e, -f), nor watched (-m: crm_mon).
+  This is quorate's version for its embedded engine; with Corosync the real command runs.
+  Votes and expected votes are set in quorate.toml and cannot be changed (-v, -n, -e, -f) or monitored (-m; use crm_mon) here.
 
 """  # noqa: W291 - as the real one
 _UNSUPPORTED_OPTIONS = "-vnefm"
@@ -52,7 +52,7 @@ def main(call: Invocation) -> int:
         return 0
     refused = [name for name in options if name[1] in _UNSUPPORTED_OPTIONS[1:]]
     if refused:
-        call.error(f"{call.name}: {refused[0]} is not for the embedded engine: see -h")
+        call.error(f"{call.name}: {refused[0]} is not supported by the embedded engine: see -h")
         return 1
     if options.get("-o", "a") not in ("a", "n", "i"):
         call.error("Invalid ordering option. valid orders are a(address), i(node ID) or n(name)")

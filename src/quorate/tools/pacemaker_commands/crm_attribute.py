@@ -173,6 +173,7 @@ def _update(call: Invocation, backend: Backend, selection: Selection, value: str
 
 
 def _selection(call: Invocation, parsed: ParsedArgs) -> Selection:
+    """Build the selection of attributes from the command line and the agent's environment."""
     name = parsed.get("name")
     lifetime = parsed.get("lifetime")
     if "promotion" in parsed:
@@ -199,6 +200,7 @@ def _selection(call: Invocation, parsed: ParsedArgs) -> Selection:
 
 
 def _section(parsed: ParsedArgs, node: str | None, lifetime: str | None, promotion: bool) -> str:
+    """Return the CIB section that --type, --lifetime and --node select."""
     section = parsed.get("type")
     if lifetime in ("reboot", "status"):
         return "status"

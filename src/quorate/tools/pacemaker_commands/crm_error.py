@@ -147,7 +147,7 @@ _NAMELESS = frozenset(
     }
 )
 
-_Meanings = dict[int, tuple[str, str]]
+_Meanings = dict[int, tuple[str, str]]  # code -> (name, description)
 
 
 def _errno_meanings() -> _Meanings:
@@ -168,6 +168,7 @@ _EXIT: _Meanings = {code: (exit_name(code), text) for code, text in EXIT_DESCRIP
 _RETURN: _Meanings = _errno_meanings() | {
     -1001 - index: (f"pcmk_rc_{name}", text) for index, (name, text) in enumerate(_PACEMAKER_CODES)
 }
+# option -> (the known codes, the fallback for other codes); "" stands for legacy codes
 _KINDS: dict[str, tuple[_Meanings, Callable[[int], tuple[str, str]]]] = {
     "exit": (_EXIT, lambda code: (exit_name(code), exit_description(code))),
     "rc": (_RETURN, lambda code: ("Unknown", os.strerror(code) if code > 0 else "Error")),

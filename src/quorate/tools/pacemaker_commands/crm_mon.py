@@ -132,7 +132,7 @@ TABLE = OptionTable(
         *APPLICATION_OPTIONS,
     ),
     notes="While crm_mon refreshes the screen, you can press the letter of a display option to switch that part on or off.\n"
-    "? shows the keys, q ends crm_mon. With NO_COLOR=1 there are no colours.\n\n"
+    "? shows the keys, q quits crm_mon. With NO_COLOR=1 there are no colours.\n\n"
     "Sections for --include and --exclude: all, attributes, bans, counts, dc, default, failcounts, failures, fencing, "
     "fencing-failed,\nfencing-pending, fencing-succeeded, maint-mode, nodes, none, operations, options, resources, "
     "stack, summary, tickets, times.\nThe options are applied to the default set of the output format, in the "
@@ -197,7 +197,7 @@ def _output_format(parsed: ParsedArgs) -> str:
 
 
 def _selected_parts(parsed: ParsedArgs, output_format: str) -> ShownParts:
-    """Return the parts of the status that the options select for display."""
+    """Return the sections and details of the status that the command line selects."""
     is_structured = output_format in ("xml", "old-xml", "json")
     default = XML_DEFAULT if is_structured else TEXT_DEFAULT
     parts = ShownParts(

@@ -106,7 +106,7 @@ def _run(call: Invocation, parsed: ParsedArgs, output: Output, backend: Backend,
     else:
         nodes.remove(backend, value, forced="force" in parsed)
         if any(member.name == value for member in nodes.members(backend)):  # a remote node is never a member
-            call.error(f"{value} still has its vote; to take it out for good: quorate node remove {value}")
+            call.error(f"{value} still has its vote; to remove it permanently: quorate node remove {value}")
     return 0
 
 
@@ -119,7 +119,7 @@ def _print_name(output: Output, name: str) -> int:
 
 
 def _print_members(output: Output, members: list[nodes.MemberEntry], *, partition: bool) -> int:
-    """Print all known nodes or, if `partition` is set, only the members of this partition."""
+    """Print all known nodes or, with `partition_only`, only the members of this partition."""
     selected = [member for member in members if member.state == "member" or not partition]
     if output.xml:
         parent = output.element("nodes")

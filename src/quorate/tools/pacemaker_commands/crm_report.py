@@ -35,7 +35,7 @@ from . import execute
 # contents.
 
 
-FINDINGS_MAX = 2000
+FINDINGS_MAX = 2000  # the most notable log lines that analysis.txt lists
 NAMES_SHOWN = 30
 ANALYSIS_DEFAULT = (r"\bcritical\b", r"\berror\b", "CRIT:", "ERROR:")
 Files = dict[str, bytes]
@@ -67,11 +67,11 @@ def assemble(
         f"Report of {_format_time(since)} to {_format_time(until)}, made on {made_on}.\n"
         f"Nodes: {', '.join(sorted(nodes)) or 'none'}\n"
         + "".join(f"Missing: {node} ({problem})\n" for node, problem in sorted(problems.items()))
-        + "\nlog.txt       the logs of all nodes in one time line\nanalysis.txt  what stands out in it, and differences between nodes\n"
+        + "\nlog.txt       the logs of all nodes in one timeline\nanalysis.txt  what stands out in it, and differences between nodes\n"
         "NODE/         what each node knew: its log, CIB, crm_mon, settings, the scheduler's inputs (pengine/)\n"
         "              and its recording: `quorate replay REPORT --at TIME` shows what it knew at a moment\n\n"
-        f"{format_masked_summary(nodes)}\nValues whose names speak of a password, a pass phrase, a key or a token are replaced by ******. "
-        "Look through it before you send it anyway.\n"
+        f"{format_masked_summary(nodes)}\nValues whose names suggest a password, a pass phrase, a key or a token are replaced by ******. "
+        "Still, review the report before you send it.\n"
     ).encode()
     return files
 
@@ -89,7 +89,7 @@ def format_masked_summary(nodes: Mapping[str, Mapping[str, bytes]]) -> str:
     text = ", ".join(f"{name} ({number})" for name, number in sorted(counts.most_common(NAMES_SHOWN)))
     if len(counts) > NAMES_SHOWN:
         text += f", and {len(counts) - NAMES_SHOWN} more names (NODE/{MASKED_NAMES})"
-    return f"Masked values: {text or 'none'}" + (f"; unknown of {', '.join(unreported)}" if unreported else "")
+    return f"Masked values: {text or 'none'}" + (f"; unknown for {', '.join(unreported)}" if unreported else "")
 
 
 def _format_analysis(nodes: Mapping[str, Mapping[str, bytes]], problems: Mapping[str, str], findings: list[str]) -> str:
@@ -152,7 +152,7 @@ TABLE = OptionTable(
         opt("L", "regular expression for lines of the logs that stand out, in addition", "PATT"),
         opt("S single-node", "only this node"),
         opt("d as-directory", "leave the result as a directory instead of an archive"),
-        opt("dest", "directory or file name of the result, without its ending", "DEST"),
+        opt("dest", "directory or file name of the result, without its extension", "DEST"),
         opt("Q quiet", "print the name of the result only"),
         opt("c cluster", "ignored: there is one kind of cluster", "TYPE", hidden=True),
         opt("C corosync", "ignored", hidden=True),
@@ -172,7 +172,7 @@ def main(call: Invocation, parsed: ParsedArgs) -> int:
     now = call.wall()
     from_text = parsed.get("from")
     if from_text is None:
-        raise CommandFailed(Exit.USAGE, "say from when on (--from '2026-11-21 13:05:00', or 2h for the last two hours)")
+        raise CommandFailed(Exit.USAGE, "specify the start time (--from '2026-11-21 13:05:00', or 2h for the last two hours)")
     try:
         since, until = parse_time(from_text, now), parse_time(parsed.text("to", "now"), now)
         for pattern in parsed.all("L"):
@@ -180,9 +180,9 @@ def main(call: Invocation, parsed: ParsedArgs) -> int:
     except ValueError as error:
         raise CommandFailed(Exit.USAGE, str(error)) from None
     except re.error as error:
-        raise CommandFailed(Exit.USAGE, f"-L {parsed.text('L')!r} is no regular expression: {error}") from None
+        raise CommandFailed(Exit.USAGE, f"-L {parsed.text('L')!r} is not a regular expression: {error}") from None
     if since > until:
-        raise CommandFailed(Exit.USAGE, "the end lies before the beginning")
+        raise CommandFailed(Exit.USAGE, "the end time is before the start time")
     path = _destination(call, parsed, now)
     request = peer_requests.Collect(
         since=since,
@@ -236,7 +236,7 @@ def _destination(call: Invocation, parsed: ParsedArgs, now: float) -> str:
     if os.path.lexists(path):
         raise CommandFailed(Exit.CANTCREAT, f"{path} exists already; name another with --dest")
     if not os.path.isdir(os.path.dirname(path)):
-        raise CommandFailed(Exit.CANTCREAT, f"{os.path.dirname(path)} is no directory")
+        raise CommandFailed(Exit.CANTCREAT, f"{os.path.dirname(path)} is not a directory")
     return path
 
 
@@ -255,7 +255,7 @@ def _gather(
     except CommandFailed as failure:
         if failure.code not in (Exit.DISCONNECT, Exit.UNAVAILABLE) or selected_nodes is not None:
             raise
-        call.error(f"crm_report: {failure.message}; this is what this node has by itself")
+        call.error(f"crm_report: {failure.message}; collecting from this node only")
         return *_collect_locally(call, request), _own_name(call)
     nodes: dict[str, dict[str, bytes]] = {}
     problems: dict[str, str] = {}
@@ -265,7 +265,7 @@ def _gather(
             continue
         parts = decode_msgpack(answer.data, dict[str, bytes])
         if (unsafe_name := next((name for name in parts if not is_below(name)), None)) is not None:
-            problems[node] = f"it sent {unsafe_name!r}, which would not lie in the report"
+            problems[node] = f"it sent {unsafe_name!r}, which is a path outside the report"
         else:
             nodes[node] = parts
     return nodes, problems, outcome.node

@@ -73,7 +73,7 @@ def main(call: Invocation, parsed: ParsedArgs) -> int:
     for arg in call.args:
         old = arg.partition("=")[0]
         if old in _OLD_SPELLINGS:
-            call.error(f"NOTE: {old} is an old word for {_OLD_SPELLINGS[old]}")
+            call.error(f"NOTE: {old} is an old name for {_OLD_SPELLINGS[old]}")
     if parsed.get("list-options") not in (None, "primitive", "fencing"):
         option_type = parsed.get("list-options")
         raise CommandFailed(
@@ -135,6 +135,7 @@ def _interval_ms(context: Context) -> int | None:
 
 
 def _clear_history(context: Context) -> int:
+    """Handle --cleanup and --refresh."""
     ws = context.load_working_set()
     name, node = context.name or None, context.node
     if name is not None:

@@ -74,7 +74,7 @@ def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
     if command is None:
         raise CommandFailed(Exit.USAGE, "Must specify a query or command option: see --help")
     if parsed.words:
-        raise CommandFailed(Exit.USAGE, f"These words are no options: {' '.join(parsed.words)}")
+        raise CommandFailed(Exit.USAGE, f"Unexpected arguments: {' '.join(parsed.words)}")
     kind, value = command
     if kind in ("which", "display", "diff", "file", "edit"):
         return _run_on_active(call, kind, output)
@@ -125,8 +125,8 @@ def _diff(call: Invocation, output: Output, name: str, path: str) -> int:
 def _print_result(
     output: Output, text: str, name: str, *, inner: tuple[str, str] | None = None, **attributes: str
 ) -> None:
-    """Print `text` or, for XML output, add a <shadow> element. `inner` is the tag of an optional child and the XML to
-    embed in it as text.
+    """Print `text` or, for XML output, add a <shadow> element. `embedded_xml` is the tag of an optional child and the
+    XML to embed in it as text.
     """
     if not output.xml:
         if text:

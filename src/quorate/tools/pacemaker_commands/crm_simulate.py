@@ -172,7 +172,7 @@ def _validate(root: etree._Element, name: str) -> None:
     if errors:
         listing = "\n".join(f"  {text}" for text in errors[:SHOWN_MAX])
         more = (
-            f"\n  and {len(errors) - SHOWN_MAX} more (crm_verify -V -x {name} tells all)"
+            f"\n  and {len(errors) - SHOWN_MAX} more (crm_verify -V -x {name} lists all)"
             if len(errors) > SHOWN_MAX
             else ""
         )

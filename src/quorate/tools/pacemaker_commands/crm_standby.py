@@ -30,7 +30,7 @@ TABLE = OptionTable(
         opt("i id attr-id", "(Advanced) XML ID used to identify standby attribute", "VALUE"),
         opt("q quiet", "Print only the standby status (if querying)"),
         opt("Q", "Old name of -q", hidden=True),
-        opt("force", "Do not ask where this stops a service for good"),
+        opt("force", "Do not ask for confirmation if this leaves a service stopped"),
         *APPLICATION_OPTIONS,
     ),
     usage="<command> [options]",

@@ -74,7 +74,7 @@ def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
         raise CommandFailed(Exit.USAGE, "Must supply a command")
     if kind and has_update:
         raise CommandFailed(
-            Exit.USAGE, f"--{kind} changes or shows a ticket by itself; give the other orders in a call of their own"
+            Exit.USAGE, f"--{kind} cannot be combined with other changes; make them in a separate call"
         )
     ticket = parsed.get("ticket")
     with closing(open_backend(call)) as backend:
@@ -263,7 +263,7 @@ def _change(output: Output, parsed: ParsedArgs, backend: Backend, ticket: str, u
 def _format_revoke_warning(ticket: str) -> str:
     return (
         f"This revokes '{ticket}', and the loss-policy of its constraints takes effect (crm_ticket -t {ticket} --constraints shows "
-        "them); --standby comes first where that is not wanted. If you know what you are doing, use --force"
+        "them); use --standby first to avoid that. If you know what you are doing, use --force"
     )
 
 

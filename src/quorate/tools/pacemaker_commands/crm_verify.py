@@ -42,7 +42,7 @@ TABLE = OptionTable(
         opt("p xml-pipe", "Check the configuration piped in via stdin", group=_DATA),
         opt("X xml-text", "Check the configuration in the supplied string", "XML", group=_DATA),
         opt("S save-xml", "Save verified XML to named file (most useful with -L)", "FILE", group=_MORE),
-        opt("Q quiet", "Print nothing, only the exit code tells", group=_MORE),
+        opt("Q quiet", "Print nothing; only set the exit code", group=_MORE),
         *APPLICATION_OPTIONS,
     ),
 )

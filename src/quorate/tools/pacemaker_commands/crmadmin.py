@@ -40,7 +40,7 @@ TABLE = OptionTable(
             optional=True,
             group=_COMMAND,
         ),
-        opt("K kill", "(Advanced) Stop the cluster on the named node: empty it and leave", "NODE", group=_COMMAND),
+        opt("K kill", "(Advanced) Stop the cluster on the named node: move its resources away, then leave", "NODE", group=_COMMAND),
         opt("t timeout", "Time to wait before declaring the operation failed", "TIMESPEC", group=_MORE),
         opt(
             "B bash-export",

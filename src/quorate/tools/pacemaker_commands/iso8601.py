@@ -116,6 +116,7 @@ def time_after(moment: int, zone: Zone, span: Duration) -> int:
 
 
 def parse_period(call: Invocation, text: str) -> tuple[int, int]:
+    """Return the start and end timestamps of a period, START/END, of which one part may be a duration."""
     first, slash, second = text.partition("/")
     if not slash or not first or not second or first[0] == second[0] == "P":
         raise CommandFailed(

@@ -43,7 +43,7 @@ _LISTS = {
     "cluster": _OptionList(
         agent="cluster-options",
         title="Cluster options",
-        about="They hold for the whole cluster and stand in crm_config, in a cluster_property_set. They are also called properties.",
+        about="They apply to the whole cluster and are stored in crm_config, in a cluster_property_set. They are also called properties.",
         options=with_newer_names((*CLUSTER_OPTIONS, *no_effect_options())),
     ),
     "primitive": _OptionList(
@@ -55,7 +55,7 @@ _LISTS = {
     "fencing": _OptionList(
         agent="fence-attributes",
         title="Parameters of every fence device",
-        about="Fence devices take them beside the parameters of their agents.",
+        about="Fence devices take them in addition to the parameters of their agents.",
         options=with_newer_names(FENCING_OPTIONS),
     ),
 }

@@ -60,6 +60,7 @@ class Output:
 
 
 def new_result(call: Invocation) -> etree._Element:
+    """Create the root element of a result document."""
     root = etree.Element("pacemaker-result")
     root.set("api-version", API_VERSION)
     root.set("request", " ".join([call.name, *call.args]))
@@ -67,6 +68,7 @@ def new_result(call: Invocation) -> etree._Element:
 
 
 def finish_result(root: etree._Element, code: int, errors: tuple[str, ...] = ()) -> str:
+    """Add the final status and any errors to a result document, and return it as text."""
     status = etree.SubElement(root, "status", code=str(int(code)), message=exit_description(code))
     if errors:
         errors_element = etree.SubElement(status, "errors")

@@ -68,12 +68,12 @@ _DAEMONS = {
     ),
     "pacemaker-controld": _Daemon(
         short="Options of the controller",
-        long="Cluster options for how nodes join and carry out decisions",
+        long="Cluster options for how nodes join and execute decisions",
         options=lambda: _cluster_options(lambda name: name in _CONTROLD),
     ),
     "pacemaker-fenced": _Daemon(
         short="Parameters of every fence device",
-        long="Fence devices take them beside the parameters of their agents.",
+        long="Fence devices take them in addition to the parameters of their agents.",
         options=lambda: with_newer_names(FENCING_OPTIONS),
     ),
     "pacemaker-schedulerd": _Daemon(
@@ -93,7 +93,7 @@ def main(call: Invocation) -> int:
             call.print(f"CRM Version: {VERSION}")
         case ["-?" | "-h" | "--help"]:
             call.print(
-                f"Usage: {name} metadata|version\n\nTells which options the cluster knows. `quorate run` runs a node."
+                f"Usage: {name} metadata|version\n\nLists the options that the cluster knows. `quorate run` runs a node."
             )
         case _:
             call.error(

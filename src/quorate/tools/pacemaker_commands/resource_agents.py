@@ -101,6 +101,7 @@ def validate_agent(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
 def run_for_resource(
     call: Invocation, parsed: ParsedArgs, output: Output, ws: WorkingSet, kind: str, level: str, node: str
 ) -> int:
+    """Run an agent action by hand for a configured resource (--force-* and --validate). `level` is the check level."""
     rsc = resources.require(ws, parsed.text("resource"))
     agent_call = agent_actions.call_for(ws, rsc, kind, parse_overrides(parsed.words), node)
     if (
@@ -160,7 +161,7 @@ def _add_xml_result(output: Output, agent_call: AgentCall, result: AgentResult) 
 def show_digests(output: Output, ws: WorkingSet, name: str, node: str, overridden: dict[str, str]) -> int:
     """Print the digests by which the cluster detects parameter changes, for a start of the resource on `node`.
 
-    `overridden` replaces parameter values. If it sets CRM_meta_interval (in milliseconds), the digests are those of a
+    `overrides` replaces parameter values. If it sets CRM_meta_interval (in milliseconds), the digests are those of a
     recurring operation, which also include the timeout.
     """
     rsc = resources.require(ws, name, anonymous=True)

@@ -225,6 +225,7 @@ def forget_failures(
     operation: str | None,
     interval_ms: int | None,
 ) -> None:
+    """Clear the matching failures, and the whole history of each resource that is still failing."""
     for failing, failing_node in _failing_resources(ws, resource, node, operation, interval_ms):
         clear_history(backend, resource=failing, node=failing_node, failures_only=False)
     clear_history(

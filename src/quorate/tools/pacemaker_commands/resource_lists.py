@@ -350,6 +350,7 @@ def _end_section(lines: Lines, top: bool) -> None:
 
 
 def show_why(output: Output, ws: WorkingSet, name: str, node: str | None) -> int:
+    """Print whether each resource runs and, if not, why (--why)."""
     if node is not None and node not in ws.node_by_name:
         raise NotFound(f"Node '{node}' not found")
     selected = [resources.require(ws, name)] if name else list(ws.resources)
@@ -377,7 +378,7 @@ def show_why(output: Output, ws: WorkingSet, name: str, node: str | None) -> int
         if rsc.top_with_bundle.id in refused and not running:
             output.line(
                 f"Cluster does not start '{rsc.id}': two nodes without fencing and without an arbiter would both run it "
-                f"({OPTION}={REFUSED}; `quorate explain {rsc.id}` tells more)"
+                f"({OPTION}={REFUSED}; `quorate explain {rsc.id}` gives details)"
             )
     return 0
 

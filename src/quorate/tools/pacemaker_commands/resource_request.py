@@ -29,7 +29,7 @@ TABLE = OptionTable(
             "List IDs of all instantiated resources (individual members rather than groups etc.)",
             group=_QUERY,
         ),
-        opt("c list-cts", "List resources in the form of the peer's test suite", group=_QUERY, hidden=True),
+        opt("c list-cts", "List resources in the format of Pacemaker's Cluster Test Suite", group=_QUERY, hidden=True),
         opt(
             "O list-operations",
             "List active resource operations, optionally filtered by --resource and/or --node",

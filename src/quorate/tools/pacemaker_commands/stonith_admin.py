@@ -57,7 +57,7 @@ TABLE = OptionTable(
         opt("U unfence", "Unfence named host. Optional: --timeout, --tolerance, --delay.", "HOST", group=_FENCE),
         opt("B reboot", "Reboot named host. Optional: --timeout, --tolerance, --delay.", "HOST", group=_FENCE),
         opt("C confirm", "Tell cluster that named host is now safely down. Optional: --force.", "HOST", group=_FENCE),
-        opt("force", "With --confirm: also if something shows that the host is alive.", group=_FENCE),
+        opt("force", "With --confirm: even if something shows that the host is alive.", group=_FENCE),
         opt("c cleanup", "Cleanup wherever appropriate. Requires --history.", group=_MORE),
         opt("b broadcast", "Broadcast wherever appropriate (the history is the same on all nodes).", group=_MORE),
         opt("a agent", "The agent to use (for example, fence_xvm; with --metadata, --validate).", "AGENT", group=_MORE),
@@ -176,7 +176,7 @@ def _refuse_ambiguous(parsed: ParsedArgs) -> None:
     if requests and parsed.words:
         raise CommandFailed(Exit.USAGE, f"{parsed.words[0]!r} belongs to no option; nothing was done")
     if len(requests) > 1:
-        raise CommandFailed(Exit.USAGE, f"{' and '.join(requests)}: say one at a time; nothing was done")
+        raise CommandFailed(Exit.USAGE, f"{' and '.join(requests)}: give one at a time; nothing was done")
 
 
 def _print_names(output: Output, names: list[str], noun: str, *, count: bool) -> int:
@@ -249,7 +249,7 @@ def _query(parsed: ParsedArgs, backend: Backend, device: str) -> int:
     """
     result = fencing.query(backend, device, option_ms(parsed, "timeout", TIMEOUT_MS) / 1000)
     if result is not None and result.rc != 0:
-        raise CommandFailed(Exit.TIMEOUT if result.rc is None else Exit.ERROR, f"{device} is not well: {result.reason}")
+        raise CommandFailed(Exit.TIMEOUT if result.rc is None else Exit.ERROR, f"{device} is not healthy: {result.reason}")
     return 0
 
 

@@ -1,7 +1,9 @@
-"""Collect one node's part of a diagnostic report. Secrets are masked before anything leaves the node.
+"""Collects one node's part of a diagnostic report, for `crm_report`. Secrets are masked before anything leaves the
+node.
 
-Every part has a size limit. A part that cannot be collected is replaced by a note that says why, so nothing is silently
-missing from a report. Collecting runs no agents and changes nothing.
+A report holds logs, the CIB, command output, scheduler inputs and recordings (files from which the node's behaviour can
+be replayed). Every part has a size limit. A part that cannot be collected is replaced by a note that says why, so
+nothing is silently missing from a report. Collecting runs no agents and changes nothing.
 """
 
 from __future__ import annotations
@@ -44,13 +46,13 @@ STATE_DEFAULT = "/var/lib/quorate"
 UNIT = "quorate.service"
 MASKED_NAMES = "masked.txt"
 _TIMESTAMP = lazy_pattern(r"(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d:\d\d)(?:[.,](\d{1,6}))?(Z|[+-]\d\d:?\d\d)?")
-_COMMANDS: Mapping[str, tuple[str, ...]] = {
+_COMMANDS: Mapping[str, tuple[str, ...]] = {  # file name -> the quorate command whose output it holds
     "crm_mon.txt": ("crm_mon", "-1", "-rnAfot"),
     "crm_verify.txt": ("crm_verify", "-L", "-V"),
     "fencing.txt": ("stonith_admin", "--history", "*", "--verbose"),
     "members.txt": ("crm_node", "-l"),
 }
-_PROGRAMS: Mapping[str, tuple[str, ...]] = {
+_PROGRAMS: Mapping[str, tuple[str, ...]] = {  # file name -> the external program whose output it holds
     "addresses.txt": ("ip", "-details", "address"),
     "processes.txt": ("ps", "-eo", "pid,ppid,rtprio,ni,rss,etime,comm"),
     "disks.txt": ("df", "-h"),
@@ -60,7 +62,7 @@ _PROGRAMS: Mapping[str, tuple[str, ...]] = {
 def collect(config: str, request: peer_requests.Collect, execute: Execute) -> dict[str, bytes]:
     """Return the requested parts of the report as file name -> masked content.
 
-    `config` is the path of the node's quorate.toml. Raises masks.MaskError.
+    `config_path` is the path of the node's quorate.toml. Raises masks.MaskError.
     """
     masks = Masks(request.masks)
     node = _Node(config)
@@ -214,12 +216,12 @@ def _collect_scheduler_inputs(node: _Node, request: peer_requests.Collect, masks
             try:
                 data = bz2.BZ2Decompressor().decompress(data, INPUT_BYTES_MAX)
             except OSError:
-                yield f"pengine/{entry.name}.DAMAGED", b"It cannot be unpacked; it is on the node.\n"
+                yield f"pengine/{entry.name}.DAMAGED", b"This file cannot be decompressed; the original is on the node.\n"
                 continue
         packed = bz2.compress(masks.xml(data))
         bytes_left -= len(packed)
         if bytes_left < 0:
-            yield "pengine/LEFT_OUT", b"There are more of that time than fit into a report; they are on the node.\n"
+            yield "pengine/LEFT_OUT", b"This period has more scheduler inputs than fit into a report; they are on the node.\n"
             return
         yield "pengine/" + entry.name.removesuffix(".bz2") + ".bz2", packed
 
@@ -240,7 +242,7 @@ def _collect_recordings(node: _Node, request: peer_requests.Collect, masks: Mask
         files, counts = decode_msgpack(process.stdout, tuple[dict[str, bytes], dict[str, int]])
     except subprocess.TimeoutExpired:
         return {
-            "recording/LEFT_OUT": f"It took more than {RECORDINGS_SECONDS:g} s; make a report of a shorter time.\n".encode()
+            "recording/LEFT_OUT": f"It took more than {RECORDINGS_SECONDS:g} s; make a report for a shorter period.\n".encode()
         }
     except (OSError, subprocess.CalledProcessError, msgspec.MsgspecError) as error:
         error_output = getattr(error, "stderr", b"") or str(error).encode()

@@ -33,7 +33,7 @@ from quorate.tools.masks import HIDDEN, Masks
 
 BYTES_MAX = 4 * 1024 * 1024  # total size of the recordings in a report, compressed
 EVENTS_MAX = 30_000  # total events in files with secrets; masking takes about a millisecond per event
-_TOO_MANY_NOTE = b"There are more of that time than fit into a report. Make one of a shorter time (--from, --to); they are on the node.\n"
+_TOO_MANY_NOTE = b"This period has more recordings than fit into a report. Choose a shorter period (--from, --to); they are on the node.\n"
 _FRAME_EVENTS = 5_000
 _PROGRAM = lazy_pattern(r"""("(?:command|url)":)("(?:[^"\\]|\\.)*")""")  # a command or URL field in JSON
 # in addition to the characters that XML always escapes
@@ -42,7 +42,7 @@ _LEAK_CHECK_LENGTH_MIN = 8  # secrets of at least this length are searched for i
 
 
 class PlaceholderMasks(Masks):
-    """Masks that give each secret value its own placeholder ("mark"), so that a password change is still visible as a
+    """A masker that gives each secret value its own placeholder, so that a password change is still visible as a
     change.
 
     A placeholder has the same length as the value has in XML. This matters for replay, because message lengths decide
@@ -51,10 +51,11 @@ class PlaceholderMasks(Masks):
 
     def __init__(self, names: tuple[str, ...] = ()) -> None:
         super().__init__(names)
-        self._marks: dict[str, str] = {}
+        self._marks: dict[str, str] = {}  # secret value -> its placeholder
         self._issued_marks: set[str] = set()  # used only for membership tests
 
     def instead(self, name: str, value: str) -> str:
+        """Return the placeholder for the value of the secret `name`."""
         return self._mask_value(name, value)
 
     def _mask_value(self, name: str, value: str) -> str:
@@ -132,7 +133,7 @@ def recordings(state: Path, since: int, until: int, marks: PlaceholderMasks) -> 
         except (RecordingError, MomentError, CheckpointError, Unmaskable) as error:
             yield (
                 f"{name}.LEFT_OUT",
-                f"Its secrets cannot be taken out of it, because {error}. It is on the node.\n".encode(),
+                f"Its secrets cannot be masked, because {error}. It is on the node.\n".encode(),
             )
             continue
         bytes_left, events_left = bytes_left - len(data), events_left - event_count

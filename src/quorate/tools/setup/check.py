@@ -1,4 +1,8 @@
-"""Check whether this machine fits quorate.toml. Every finding names its place and what to do."""
+"""Checks whether this machine fits quorate.toml, for `quorate check` and at the start of a node.
+
+It covers file permissions, accounts, the key, links, directories, the watchdog, arbiters (third parties that help to
+decide quorum) and the web console. Every problem says where it is and how to fix it.
+"""
 
 from __future__ import annotations
 
@@ -286,7 +290,7 @@ def _examine_directories(settings: Settings) -> Iterator[MachineProblem]:
             problem = with_remedy(say("machine.directory-refused", path=str(nearest)), say("machine.be-root"))
             yield MachineProblem(fatal=True, place=location, said=problem, is_refused=True)
         else:
-            # root executes the holder program (`keeper`) from the run directory
+            # root executes the program `keeper` from the run directory
             for path in _with_directories(Path(name).absolute()):
                 if writers := other_writers(path):
                     problem = say("machine.state-open", path=str(path), who=writers)

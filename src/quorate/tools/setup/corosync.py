@@ -1,6 +1,6 @@
 """Corosync's configuration file and key, for clusters that use Corosync as their membership and messaging engine.
 
-`quorate init` writes them with `write`, and `quorate check` validates them with `examine`.
+`quorate init` writes them with `write_corosync_files`, and `quorate check` validates them with `examine`.
 """
 
 from __future__ import annotations
@@ -39,9 +39,9 @@ def write(settings: Settings, conf: Path | None, force: bool) -> int:
         if any(problem.severity == "error" for problem in problems):
             for problem in problems:
                 click.echo(f"{problem.severity}: {problem}", err=True)
-            click.echo(f"error: {target} exists and does not fit; correct it, or replace it with --force", err=True)
+            click.echo(f"error: {target} exists and does not match the settings; correct it, or replace it with --force", err=True)
             return Exit.EXISTS
-        click.echo(f"{target}: exists and fits; left as it is.")
+        click.echo(f"{target}: exists and matches the settings; left unchanged.")
         return 0
     try:
         text = corosync_conf.format_conf(

@@ -28,7 +28,7 @@ def deprecation_notes(tokens: Sequence[str]) -> Iterator[str]:
             )
             rest.insert(position, "meta")
         replacement = shlex.join(["clone", *rest, "promotable=true"])
-        yield f"{command} is an old word; today: {replacement}"
+        yield f"{command} is deprecated; now write: {replacement}"
     if command in ("primitive", "rsc_template") and "op" in tokens:
         if any(word.startswith("requires=") for word in tokens[list(tokens).index("op") :]):
             yield "requires of an operation is an old spelling; it is stored for the resource: meta requires=..."
@@ -36,7 +36,7 @@ def deprecation_notes(tokens: Sequence[str]) -> Iterator[str]:
         w for w in tokens[1:] if w.rpartition(":")[2] in ("Master", "Slave") or w in ("role=Master", "role=Slave")
     ]
     if old_roles and command not in ("ms", "master"):
-        yield "the roles Master and Slave are called Promoted and Unpromoted today; the old words still work"
+        yield "the roles Master and Slave are called Promoted and Unpromoted today; the old names still work"
 
 
 def risk_notes(obj: Object, tokens: Sequence[str]) -> Iterator[str]:
@@ -69,7 +69,7 @@ def _property_notes(element: Element, typed_names: Collection[str]) -> Iterator[
             )
         if name in ("stonith-enabled", "fencing-enabled", "stonith_enabled") and boolean(value) is False:
             yield (
-                "without fencing a node that does not answer is taken for dead while it may still write: data can be "
+                "without fencing a node that does not answer is assumed to be dead while it may still write: data can be "
                 "lost. Configure a fence device before there is data"
             )
 

@@ -1,7 +1,7 @@
 """Check resources against their agents' metadata: the agent itself, its parameters and its operations.
 
-The module also defines `Remark`, the result type of all configuration checks in the shell (see `checks`). An `Object`
-is one configuration object of the crm language, such as a primitive or a constraint.
+The module also defines `ConfigFinding`, the result type of all configuration checks in the shell (see `checks`). An
+`Object` is one configuration object of the crm language, such as a primitive or a constraint.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ def check_against_agent(
 ) -> Iterator[Remark]:
     """Check a primitive or template against its agent's metadata.
 
-    `lookup` holds all objects by id. `default` is the default operation timeout, if one is configured.
+    `default_op_timeout` is the default operation timeout, if one is configured.
     """
     element = obj.element
     template: Element | None = None
@@ -86,7 +86,7 @@ def check_against_agent(
         if not registry.is_plugin(agent):
             yield error(f"{spec}: {registry.explain_missing_metadata(spec)}")
         else:
-            text = f"{obj.id}: {spec} is a plugin of Heartbeat's kind and is not run here: it will fence nobody"
+            text = f"{obj.id}: {spec} is a Heartbeat-style plugin and is not run here: it will not fence any node"
             yield Remark(error=False, text=f"{text}; use one of `crm ra list stonith`", is_note=True)
         return
     yield from _check_parameters(obj, element, template, metadata, is_fence=agent.get("class") == "stonith")
@@ -215,7 +215,7 @@ def _check_operation(obj: Object, op: Element, metadata: Metadata, seen: set[tup
         value = op.get(time)
         if value and _milliseconds(value) is None:
             yield warning(
-                f"{obj.id}: {time}={value} of {name} is no time, so the cluster leaves it out; write it like 10s"
+                f"{obj.id}: {time}={value} of {name} is not a valid time, so the cluster ignores it; write it like 10s"
             )
     advised = metadata.action(name, op.get("role"))
     if advised is None and name not in _OPERATION_NAMES and not metadata.has_action(name):
@@ -228,7 +228,7 @@ def _check_operation(obj: Object, op: Element, metadata: Metadata, seen: set[tup
     for pair in op.iterfind("instance_attributes/nvpair"):
         if hint := did_you_mean(pair.get("name") or "", _OPERATION_TIMES):
             yield unknown_name(
-                f"{obj.id}: {pair.get('name')} of {name} is given to the agent and is no option of the operation",
+                f"{obj.id}: {pair.get('name')} of {name} is given to the agent and is not an option of the operation",
                 hint,
             )
     if name == "monitor":

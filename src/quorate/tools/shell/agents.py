@@ -21,7 +21,7 @@ STANDARDS = ("ocf", "lsb", "systemd", "service", "stonith", "upstart", "nagios",
 class AgentRegistry:
     """The installed agents, with a cache of their metadata.
 
-    `environ` locates the agents (OCF_ROOT). With `is_silent`, no agent is ever run, so no metadata is available.
+    `environ` locates the agents (OCF_ROOT). With `never_runs_agents`, no metadata is available.
     """
 
     def __init__(self, environ: Mapping[str, str], *, is_silent: bool = False) -> None:
@@ -29,7 +29,7 @@ class AgentRegistry:
         self._environ = environ
         self._metadata_cache: dict[str, Metadata | None] = {}
         self._refusals: dict[str, str] = {}  # agent spec -> why running the agent was refused
-        self.old_spellings: list[str] = []
+        self.old_spellings: list[str] = []  # notes about outdated agent names that `resolve` has seen
 
     def resolve(self, spec: str) -> tuple[str, str | None, str]:
         """Return (class, provider, type) for a name such as `IPaddr2`, `ocf:IPaddr2`, `lsb:x` or
@@ -47,7 +47,7 @@ class AgentRegistry:
             parts = [parts[0], parts[2]]
         if len(parts) > 3 or not all(parts):
             raise LanguageError(
-                "this is no agent", near=spec, remedy="write [CLASS:[PROVIDER:]]TYPE, as in ocf:heartbeat:IPaddr2"
+                "this is not an agent name", near=spec, remedy="write [CLASS:[PROVIDER:]]TYPE, as in ocf:heartbeat:IPaddr2"
             )
         if len(parts) == 3:
             return parts[0], parts[1], parts[2]
@@ -89,7 +89,7 @@ class AgentRegistry:
             return "systemd does not run on this machine, so it has no units"
         installed = agents.agents(self._environ, standard, provider or None)
         if kind in installed:
-            return "the agent says nothing about itself"
+            return "the agent provides no usable metadata"
         # all fence agents share a prefix, so a plain comparison would find any of them similar
         if standard == "stonith":
             if suggestion := suggest_agent(kind, installed):

@@ -57,7 +57,7 @@ _META_KNOWN = frozenset(RESOURCE) | {"description", "container", "resource-stick
 
 
 def check(cib: Cib, changed: Iterable[Object], registry: AgentRegistry, now: float) -> list[Remark]:
-    """Return all findings about the CIB, including the agent checks for the objects in `changed`."""
+    """Return all findings about the CIB, including the agent checks for `changed_objects`."""
     configuration, changed = cib.configuration, tuple(changed)
     findings = [_schema_remark(cib, report) for report in validate(cib)]
     if not findings:
@@ -216,8 +216,8 @@ def _check_split_brain_protection(cib: Cib, now: float) -> Iterator[Remark]:
     names = refused_resources(cib.root, int(now))
     if names:
         text = (
-            f"two nodes without fencing and without an arbiter would both run {', '.join(names)} when they lose sight of each other: "
-            f"not started until there is one of them, or {OPTION}={ACCEPTED} is set"
+            f"two nodes without fencing and without an arbiter would both run {', '.join(names)} when they lose contact with each other: "
+            f"not started until fencing or an arbiter is configured, or {OPTION}={ACCEPTED} is set"
         )
         yield Remark(error=False, text=text, is_note=True)
 
@@ -268,11 +268,11 @@ def _check_constraint(constraint: Element, lookup: dict[str, Object], nodes: set
         try:
             compile_pattern(pattern.removeprefix("!"))
         except PatternError as pattern_error:
-            yield error(f"{constraint_id}: {pattern!r} is no regular expression ({pattern_error})")
+            yield error(f"{constraint_id}: {pattern!r} is not a regular expression ({pattern_error})")
     for rule in constraint.iter("rule"):
         role = rule.get("role")
         if role is not None and role.capitalize() not in ROLES:
-            yield error(f"{constraint_id}: {role!r} is no role; one of {', '.join(ROLES)}")
+            yield error(f"{constraint_id}: {role!r} is not a role; use one of {', '.join(ROLES)}")
 
 
 def _check_changed_constraint(obj: Object, lookup: dict[str, Object], nodes: set[str]) -> Iterator[Remark]:
@@ -363,7 +363,7 @@ def _check_option_names(obj: Object, known_names: set[str]) -> Iterator[Remark]:
         explanation = no_effect_reason(name) if obj.keyword == "property" else None
         if (new_location := NEW_LOCATIONS.get(name.replace("_", "-"))) is not None and explanation is not None:
             yield warning(
-                f"{obj.id}: {name} is old and counts only until `crm configure upgrade`; set {new_location[1]} in {new_location[0]}"
+                f"{obj.id}: {name} is deprecated and applies only until `crm configure upgrade`; set {new_location[1]} in {new_location[0]}"
             )
             continue
         if explanation is None:
@@ -432,10 +432,10 @@ def _check_misplaced_meta(obj: Object) -> Iterator[Remark]:
 
 def _check_target_role(obj: Object, value: str) -> Iterator[Remark]:
     if value.capitalize() not in ROLES:
-        yield error(f"{obj.id}: target-role={value} is no role; one of {', '.join(ROLES)}")
+        yield error(f"{obj.id}: target-role={value} is not a role; use one of {', '.join(ROLES)}")
     elif value.capitalize() in ("Promoted", "Unpromoted", "Master", "Slave") and obj.kind.section == "resources":
         holders = (obj.element, *obj.element.iterancestors(*CLONES, "bundle"))
         if not any(is_promotable(holder) for holder in holders):
             yield error(
-                f"{obj.id}: target-role={value} makes sense for a promotable clone only; say Started or Stopped"
+                f"{obj.id}: target-role={value} makes sense for a promotable clone only; use Started or Stopped"
             )

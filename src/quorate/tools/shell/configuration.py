@@ -1,8 +1,8 @@
 """The crm shell's staged configuration: the cluster's CIB plus the changes that are not committed yet.
 
-Changes are made to a copy of the CIB. A command that fails leaves the copy unchanged (see `StagedCib.step`). A commit
-sends the difference as one patch. The cluster applies the patch atomically, and refuses it if the configuration has
-changed since it was read.
+Changes are made to a copy of the CIB. A command that fails leaves the copy unchanged (see `StagedCib.transaction`). A
+commit sends the difference as one patch. The cluster applies the patch atomically, and refuses it if the configuration
+has changed since it was read.
 """
 
 from __future__ import annotations
@@ -44,6 +44,7 @@ COMMIT_ATTEMPTS = 50  # an attempt fails if another client commits first
 SECRETS = "<secrets>"  # a special name pattern that matches passwords, keys and tokens
 HIDDEN_DEFAULT = (SECRETS,)
 
+# applies a parsed line to a CIB, and returns the resulting object with any notes
 Change = Callable[[Cib, Element], tuple[Object, list[str]]]
 
 
@@ -133,7 +134,7 @@ class StagedCib:
         return [obj for obj in self.objects() if before.get((obj.keyword, obj.id)) != _text(obj.element)]
 
     def removed_resources(self) -> list[str]:
-        """Return the ids of the primitives that a commit would delete, except those in `released`."""
+        """Return the ids of the primitives that a commit would delete, except those in `force_deleted`."""
         before, after = (
             {obj.id for obj in objects(configuration) if obj.keyword == "primitive"}
             for configuration in (self.original.configuration, self.configuration)
@@ -149,7 +150,7 @@ class StagedCib:
     def step(self) -> Iterator[None]:
         """Run one command as a transaction: if it raises, the staged configuration is rolled back.
 
-        A nested step is rolled back together with the outer one.
+        A nested transaction is rolled back together with the outer one.
         """
         if self._in_step:
             yield
@@ -262,7 +263,9 @@ class StagedCib:
         )
 
     def text(self, selection: list[Object], *, hide: tuple[str, ...] = (), plain: bool = False) -> str:
-        """Return the objects in the configuration language. `hide` holds patterns of the names whose values are masked."""
+        """Return the objects in the configuration language. The values of names that match `hidden_patterns` are
+        masked.
+        """
         rendering = self.rendering(hide=hide)
         if plain:
             rendering = Rendering(
@@ -315,7 +318,7 @@ class StagedCib:
             if is_stale and not forced and (replace_all or self._session.options.interactive):
                 retry_command = "commit force replace" if replace_all else "commit force"
                 raise CommandFailed(
-                    Exit.OLD, f"{CONFLICT_MESSAGE}; look at `diff`, then `{retry_command}`, or `refresh` to start anew"
+                    Exit.OLD, f"{CONFLICT_MESSAGE}; look at `diff`, then `{retry_command}`, or `refresh` to start again"
                 )
             patch = b"" if replace_all else self._patch(current, is_stale=is_stale)
             try:
@@ -377,7 +380,7 @@ class EditConflict(CommandFailed):
 
 
 def apply_changes(original: Cib, changed: Cib, current: Cib) -> Element:
-    """Apply the changes between `original` and `changed` to `current`, and return the merged configuration.
+    """Apply the changes between `original` and `changed_cib` to `current`, and return the merged configuration.
 
     Raises CommandFailed if another client has changed an element that these changes modify or delete.
     """

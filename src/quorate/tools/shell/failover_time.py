@@ -1,4 +1,5 @@
-"""How `erase` and `load` treat `failover-time=auto`, which a new cluster has even though no one set it.
+"""How the shell commands `erase` and `load` treat the cluster option `failover-time=auto`, which a new cluster has even
+though no one set it.
 
 A hand-written file does not mention the option, so the option is kept. A file that was saved from a cluster without the
 option is a backup of a cluster that gave its nodes enough time for a clean stop. Restoring it must not introduce new

@@ -126,7 +126,7 @@ def _find_node(cib: Cib, name: str, id: str) -> Object | None:
 
 
 def name_mismatch_notes(old: Object, element: Element) -> list[str]:
-    """Return a note if `element` matched the node `old` by its id but gives it a different name."""
+    """Return a note if `element` matched the node `existing` by its id but gives it a different name."""
     uname = element.get("uname")
     if old.keyword != "node" or not uname or is_same_name(uname, old.id):
         return []
@@ -247,7 +247,7 @@ def _merge_pairs(old: Element, new: Element) -> None:
 def _adopt_members(cib: Cib, element: Element, name: str, *, renames: bool) -> list[str]:
     """Replace the parser's member placeholders in `element` with the resources themselves, and return notes.
 
-    With `renames`, the members' constraints are changed to refer to the container `name`.
+    With `rename_constraints`, the members' constraints are changed to refer to the container `name`.
     """
     placeholders = [child for child in element if child.tag == MEMBER]
     resources = [_require_member(cib, element, placeholder.get("id") or "", name) for placeholder in placeholders]

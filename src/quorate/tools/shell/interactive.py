@@ -40,7 +40,7 @@ class _State(msgspec.Struct):
 
 
 class Prompt:
-    """A callable that builds the prompt. It reads the cluster state at most once every `STATE_SECONDS`."""
+    """A callable that builds the prompt. It reads the cluster state at most once every `STATE_CACHE_SECONDS`."""
 
     def __init__(self, navigator: Navigator) -> None:
         self._navigator = navigator
@@ -197,7 +197,7 @@ def run(navigator: Navigator) -> int:
         try:
             code = navigator.run_line(text) or wait_if_requested(session)
         except KeyboardInterrupt:
-            session.error("interrupted; what was sent to the cluster already stays so")
+            session.error("interrupted; what was already sent to the cluster is not undone")
             code = 130
     return navigator.finish() or code
 

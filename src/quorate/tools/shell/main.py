@@ -27,7 +27,7 @@ Without a command, crm is interactive, or reads commands from standard input.
   -c, --cib NAME        use a shadow configuration, or a file with a CIB
   -D, --display MODE    plain, color, uppercase
   -F, --force           answer yes to all questions; commit although there are errors
-  -w, --wait            wait until the cluster has carried out the changes
+  -w, --wait            wait until the cluster has applied the changes
   -d, --debug           print more messages
   -h, --help            print this text
       --version         print the version
@@ -99,7 +99,7 @@ def parse_command_line(args: list[str]) -> CommandLine:
             args = [*args[:index], f"-{option[2:]}", *args[index:]]
             _set_flag(line, _FLAGS[option[:2]])
         else:
-            raise UsageError(f"{option} is no option; crm --help lists them")
+            raise UsageError(f"{option} is not an option; crm --help lists them")
     line.words = args[index:]
     return line
 
@@ -114,7 +114,7 @@ def _set_flag(line: CommandLine, name: str) -> None:
 def _set_option_value(line: CommandLine, name: str, value: str) -> None:
     if name == "display":
         if value not in (*DISPLAYS, "color-always"):
-            raise UsageError(f"{value} is no way to display; one of {', '.join(DISPLAYS)}")
+            raise UsageError(f"{value} is not a display mode; use one of {', '.join(DISPLAYS)}")
         line.options.display = value
         line.is_plain = value == "plain"
     elif name in ("file", "cib"):

@@ -26,7 +26,7 @@ _BUILTIN_HELP = (
     ("up, ..", "leave this level"),
     ("back", "go where you were before"),
     ("cd PATH", "go to a level: cd /configure"),
-    ("quit, bye, exit", "end the shell"),
+    ("quit, bye, exit", "exit the shell"),
 )
 
 
@@ -75,7 +75,7 @@ def _format_builtin_help() -> list[str]:
 
 
 _NODE_LIST_HINT = (
-    "the nodes stand in quorate.toml, and with Corosync in corosync.conf too: change the files on all nodes"
+    "the nodes are listed in quorate.toml, and with Corosync in corosync.conf too: change the files on all nodes"
 )
 _HINT_BY_COMMAND = {
     "script": "there are no wizards; `crm configure assist` and `crm configure template` build common patterns",
@@ -95,7 +95,7 @@ _HINT_BY_COMMAND = {
     "corosync.del-node": _NODE_LIST_HINT,
 }
 _HINT_BY_LEVEL = {
-    "history": "`crm history timeline`, `failures` and `transitions` tell what happened; `crm_report -f TIME` collects the logs",
+    "history": "`crm history timeline`, `failures` and `transitions` show what happened; `crm_report -f TIME` collects the logs",
     "options": "`crm options show` lists the options there are, `crm options set NAME VALUE` changes one",
 }
 
@@ -146,7 +146,7 @@ class Navigator:
             return self.session.error(str(error))
 
     def run(self, words: list[str]) -> int:
-        """Run a line that is already split into words, starting from the current level."""
+        """Run a line that is already split into tokens, starting from the current level."""
         start = list(self.path)
         try:
             code, stays = self._run(words)
@@ -237,7 +237,7 @@ class Navigator:
             self.session.print_text(format_command_help(self.level, command))
             return 0
         if word in command.older and word.replace("_", "-") != command.name.replace("_", "-"):
-            self.session.note(f"{word} is an old word for {command.name}")
+            self.session.note(f"{word} is an old name for {command.name}")
         return command.run(self.session, args)
 
     def _return_to(self, path: list[str]) -> int:

@@ -1,8 +1,8 @@
-"""Restore secrets that `show` obscured when its output is loaded again, as with `show > FILE` and `load replace FILE`.
+"""Restores secrets that `show` masked when its output is loaded again, as with `show > FILE` and `load replace FILE`.
 
-An obscured parameter keeps the value that it has in the configuration. If it has none there, the placeholder is taken
-literally, and `checks` warns about it. A URL with a masked secret gets the secret back only if the rest of the URL is
-unchanged. Otherwise it is refused.
+A masked ("obscured") parameter keeps the value that it has in the configuration. If it has none there, the placeholder
+is taken literally, and `checks` warns about it. A URL with a masked secret gets the secret back only if the rest of the
+URL is unchanged. Otherwise it is refused.
 """
 
 from __future__ import annotations

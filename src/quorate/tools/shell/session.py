@@ -205,11 +205,11 @@ class Session:
         return code
 
     def run(self, name: str, *args: str) -> int:
-        """Run a cluster command like `command`, but return the shell's exit code: 0, or 1 on any failure."""
+        """Run a cluster command like `run_command`, but return the shell's exit code: 0, or 1 on any failure."""
         return 0 if self.command(name, *args) == 0 else 1
 
     def output_of(self, name: str, *args: str, stdin: bytes = b"", on_base_cib: bool = False) -> tuple[int, str, str]:
-        """Run a cluster command like `command`, and return its exit code, standard output and standard error.
+        """Run a cluster command like `run_command`, and return its exit code, standard output and standard error.
 
         With `on_base_cib`, it gets the session's original environment, and so the cluster or file behind the shadow
         CIB. `CIB_shadow` still names the shadow CIB in use.

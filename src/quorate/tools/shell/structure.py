@@ -58,6 +58,7 @@ def suggestion(configuration: Element, name: str, tags: Iterable[str] = ()) -> s
 
 
 def require(configuration: Element, name: str, tags: Iterable[str] = ()) -> Object:
+    """Return the object with the id `name`. Raises LanguageError if there is none."""
     obj = find(configuration, name)
     if obj is None:
         raise LanguageError(f"there is no object {name}{suggestion(configuration, name, tags)}")
@@ -76,7 +77,7 @@ def check_id(kind: ObjectKind, name: str) -> None:
     first = name[:1]
     if not (first.isalpha() or first == "_") or not all(c.isalnum() or c in "_.-" for c in name):
         raise LanguageError(
-            f"{name!r} cannot be an id", remedy="begin with a letter or _, go on with letters, digits, . _ -"
+            f"{name!r} cannot be an id", remedy="begin with a letter or _, continue with letters, digits, . _ -"
         )
 
 
@@ -106,7 +107,7 @@ def require_joinable(
     if current_container is not None and current_container.id != container_id:
         raise LanguageError(
             f"{container_id}: {name} is in the {current_container.keyword} {current_container.id} already",
-            remedy=f"take it out there first, or name {current_container.id} here",
+            remedy=f"remove it there first, or name {current_container.id} here",
         )
     return member
 
@@ -124,7 +125,7 @@ def refers_to(constraint: Element, name: str) -> bool:
 
 
 def rename_references(candidates: Iterable[Element], old: str, new: str, *, sets: bool = True) -> list[str]:
-    """Rename a resource in the given constraints, and return notes. With `sets`, also rename it in resource sets."""
+    """Rename a resource in the given constraints, and return notes. With `in_sets`, also rename it in resource sets."""
     notes = []
     for constraint in candidates:
         modified = False
@@ -344,8 +345,8 @@ def _remove(configuration: Element, obj: Object, selected_ids: set[str]) -> list
 def _dissolve(configuration: Element, container: Element, *, keep: bool = False) -> list[str]:
     """Turn the members of a container into top-level resources, remove the container, and return notes.
 
-    The first member inherits the container's constraints, while resource sets just lose the container. With `keep`, the
-    empty container is left for the caller to remove.
+    The first member inherits the container's constraints, while resource sets just lose the container. With
+    `keep_container`, the empty container is left for the caller to remove.
     """
     member_elements = members(container)
     name = container.get("id") or ""

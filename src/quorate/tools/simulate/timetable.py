@@ -2,7 +2,7 @@
 orderings allow.
 
 Durations are the execution times that the status section last recorded on the nodes. An action without a record takes
-`ASSUMED_MS`.
+`DEFAULT_ACTION_MS`.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from quorate.core.scheduler.working_set import WorkingSet
 from quorate.model.graph import Action, ActionKind, Graph
 
 ASSUMED_MS = 1_000
-FENCING_MS = 5_000
+FENCING_MS = 5_000  # the assumed duration of a fencing
 
 
 class Timetable:

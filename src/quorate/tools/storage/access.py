@@ -1,7 +1,8 @@
 """Access control for the volumes of a storage set: the list of allowed clients, and the iSCSI (CHAP) password.
 
-This implements `quorate storage clients` and `password`. Both settings can be changed while clients are connected. A
-volume's "front" is the `VolumeFront` resource that exports it by iSCSI.
+A storage set is a RAID array with its volumes, served by one of two controllers (cluster nodes). This module implements
+`quorate storage clients` and `password`. Both settings can be changed while clients are connected. A volume's "front"
+is the `VolumeFront` resource that exports it by iSCSI.
 """
 
 from __future__ import annotations
@@ -69,7 +70,7 @@ def set_allowed_clients(call: Invocation, state: SetState, clients: Sequence[str
     _check_has_iscsi_volumes(state)
     invalid_name = next((client for client in clients if _INITIATOR.fullmatch(client.lower()) is None), None)
     if invalid_name is not None:
-        raise refusal(f"{invalid_name!r} is no iSCSI name; a client has its name in /etc/iscsi/initiatorname.iscsi")
+        raise refusal(f"{invalid_name!r} is not an iSCSI name; a client has its name in /etc/iscsi/initiatorname.iscsi")
     names = " ".join(sorted({client.lower() for client in clients}))
     client_lists = {volume.clients for volume in state.storage_set.volumes}
     old_clients = " ".join(client_lists.pop()) or "--all" if len(client_lists) == 1 else ""
@@ -99,12 +100,12 @@ def _parse_clientspec(text: str) -> str:
         return str(ipaddress.ip_network(text))
     except ValueError:
         if _HOST.fullmatch(text) is None or text.replace(".", "").isdecimal():
-            raise refusal(f"{text!r} is no network: give it like 10.0.1.0/24") from None
+            raise refusal(f"{text!r} is not a network: write it like 10.0.1.0/24") from None
         return text
 
 
 def _format_undo_hint(name: str, old_clients: str) -> list[str]:
-    return [f"To take it back: quorate storage clients {name} {old_clients}"] if old_clients else []
+    return [f"To undo this: quorate storage clients {name} {old_clients}"] if old_clients else []
 
 
 def _check_has_iscsi_volumes(state: SetState) -> None:
@@ -122,7 +123,7 @@ def set_chap_credentials(call: Invocation, state: SetState, user: str, *, dry_ru
     _check_has_iscsi_volumes(state)
     exports = [volume.front for volume in state.storage_set.volumes]
     if user and (_USER.fullmatch(user) is None or user == "NULL"):
-        raise refusal(f"{user!r} cannot be the name for CHAP: letters, digits and signs without blanks")
+        raise refusal(f"{user!r} cannot be the name for CHAP: letters, digits and punctuation, without spaces")
     password = _read_password(call) if user and not dry_run else ""
 
     def change(staged: StagedCib) -> None:
@@ -135,7 +136,7 @@ def set_chap_credentials(call: Invocation, state: SetState, user: str, *, dry_ru
             _store_secret(call, Secret(resource=export, parameter="password", value=password, changed_at=0))
 
     final_notes = [
-        f"Now {'give each client the password' if user else 'take the password from each client'}, and let it log in anew by one "
+        f"Now {'give each client the password' if user else 'take the password from each client'}, and let it log in again through one "
         "controller after the other. Until then, it cannot connect again if it loses a connection."
     ]
     return _apply_change(
@@ -153,7 +154,7 @@ def _read_password(call: Invocation) -> str:
         except NotText as error:
             raise refusal(f"standard input: {error}", Exit.DATAERR) from None
     if _PASSWORD.fullmatch(password) is None:
-        raise refusal("the password must have 12 to 255 letters, digits and signs without blanks", Exit.DATAERR)
+        raise refusal("the password must have 12 to 255 letters, digits and punctuation marks, without spaces", Exit.DATAERR)
     return password
 
 
@@ -188,7 +189,7 @@ def copy_password(call: Invocation, staged: StagedCib, source_export: str, targe
         call.environ, peer_requests.ReadSecret(resource=source_export, parameter="password"), (node,)
     ).answers[node]
     if answer.problem:
-        raise CommandFailed(Exit.NOSUCH, f"{answer.problem}; set it anew: quorate storage password NAME")
+        raise CommandFailed(Exit.NOSUCH, f"{answer.problem}; set it again: quorate storage password NAME")
     value = decode_msgpack(answer.data, str)
     _store_secret(call, Secret(resource=target_export, parameter="password", value=value, changed_at=0))
 
@@ -212,7 +213,7 @@ def _apply_change(
         staged = session.staged
         change(staged)
         if not staged.has_changes and before_commit is None:
-            click.echo("Nothing to do: it is so already")
+            click.echo("Nothing to do: it is already configured that way")
             return Exit.OK
         show_change(difference(staged.original, staged.cib), preview_actions(staged.cib, call.now()))
         if dry_run:

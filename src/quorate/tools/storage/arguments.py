@@ -1,6 +1,7 @@
 """Parses and validates the command-line arguments of `quorate storage create`, which describe a new storage set.
 
-The functions are pure. Each error is reported as a CommandFailed with a one-sentence message.
+A storage set is a RAID array on disks that two controllers (cluster nodes) share, with its volumes and exports. The
+functions are pure. Each error is reported as a CommandFailed with a one-sentence message.
 """
 
 from __future__ import annotations
@@ -76,7 +77,7 @@ def refusal(text: str, code: int = Exit.USAGE) -> CommandFailed:
 
 def parse_set_name(name: str) -> str:
     if _SET.fullmatch(name) is None:
-        raise refusal(f"{name!r} cannot be the name of a set: it is called as its RAID, md and a number, as in md11")
+        raise refusal(f"{name!r} cannot be the name of a set: it is named after its RAID, md and a number, as in md11")
     return name
 
 
@@ -101,7 +102,7 @@ def parse_disks(values: Iterable[str]) -> tuple[str, ...]:
 def parse_device_path(path: str) -> str:
     """Return `path` if it is a stable device name, which denotes the same disk on both controllers and across reboots."""
     if not path.startswith("/dev/") or ".." in path or not path.isprintable():
-        raise refusal(f"{path!r} is no device: give a path below /dev, such as /dev/disk/by-id/wwn-...")
+        raise refusal(f"{path!r} is not a device: give a path below /dev, such as /dev/disk/by-id/wwn-...")
     if path.startswith(("/dev/sd", "/dev/nvme", "/dev/vd")):
         raise refusal(f"{path} may be another disk on the other controller: give its name below /dev/disk/by-id")
     return path
@@ -118,7 +119,7 @@ def parse_volumes(values: Sequence[str]) -> tuple[Volume, ...]:
         name, colon, size = text.partition(":")
         match = _SIZE.fullmatch(size)
         if colon and (match is None or int(match[1]) == 0):
-            raise refusal(f"{size!r} is no size for the volume {name}: give it like 500G or 2T")
+            raise refusal(f"{size!r} is not a valid size for the volume {name}: write it like 500G or 2T")
         if _VOLUME.fullmatch(name) is None:
             raise refusal(
                 f"{name!r} cannot be the name of a volume: a letter, then letters, digits, _ and -, {NAME_CHARS_MAX} at most"
@@ -148,14 +149,14 @@ def parse_address(text: str | None, export: Export) -> ipaddress.IPv4Interface |
             raise refusal("--address is for nfs and drbd: with iSCSI each controller is reached by its own addresses")
         return None
     if not text:
-        purpose = "clients mount from" if export is Export.NFS else "DRBD's other side connects to"
+        purpose = "clients mount from" if export is Export.NFS else "the DRBD peer connects to"
         raise refusal(f"--export {export.value} needs the address that {purpose}: --address ADDRESS/PREFIX")
     try:
         address = ipaddress.ip_interface(text)
     except ValueError:
         address = None
     if address is None or "/" not in text or address.network.prefixlen == address.max_prefixlen:
-        raise refusal(f"{text!r} is no address with its network's prefix: give it like 10.0.0.11/24")
+        raise refusal(f"{text!r} is not an address with a prefix length: write it like 10.0.0.11/24")
     return address
 
 

@@ -247,7 +247,8 @@ def _check_findings(session: Session) -> None:
 
 
 def format_preparation(request: SetRequest) -> list[str]:
-    """Return instructions for preparing the disks before the set can start. `create` itself never writes to a disk."""
+    """Return instructions for preparing the disks before the set can start. `create_set` itself never writes to a disk.
+    """
     name, group = request.name, layout.volume_group_name(request.name)
     level = 1 if len(request.disks) == 2 else 5
     consistency = consistency_option(level, request.journal)

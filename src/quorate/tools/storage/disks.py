@@ -1,7 +1,7 @@
 """Plans the mdadm commands that replace a disk, add a spare, or grow the array of a running storage set.
 
-The set's resource agent reserves each disk that joins the array, and writes it into the configuration once the array is
-complete.
+A storage set is a RAID array on disks that two controllers (cluster nodes) share. The set's resource agent reserves
+each disk that joins the array, and writes it into the configuration once the array is complete.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ def plan_replacement(
     """Return the steps that replace a disk, and the notes to print afterwards. Raises CommandFailed."""
     array, path = state.storage_set.name, f"/dev/{state.storage_set.name}"
     if old not in state.storage_set.disks:
-        raise refusal(f"{old} is no disk of {array}; it has {' '.join(state.storage_set.disks)}", Exit.NOSUCH)
+        raise refusal(f"{old} is not a disk of {array}; it has {' '.join(state.storage_set.disks)}", Exit.NOSUCH)
     old_flags = devices.member_flags(array, old)
     is_spare = (
         "in_sync" in old_flags
@@ -43,13 +43,13 @@ def plan_replacement(
         return [*add_steps, Step(("mdadm", path, "--replace", old, "--with", new))], final_notes
     if not devices.missing_disk_count(array):
         raise refusal(
-            f"{array} is whole without {old}, so there is nothing to replace; add a spare: quorate storage spare {array} {new}"
+            f"{array} is complete without {old}, so there is nothing to replace; add a spare: quorate storage spare {array} {new}"
         )
     remove_steps = [Step(("mdadm", path, "--remove", old), skip_undo=True)] if old_flags and old != new else []
     return [*remove_steps, *add_steps], [f"{new} is being rebuilt. You can take {old} out.", _STATUS_HINT]
 
 
-_STATUS_HINT = "`quorate storage status` shows when it has ended."
+_STATUS_HINT = "`quorate storage status` shows when it has finished."
 
 
 def plan_spare(state: SetState, new: str, devices: Devices, environ: Mapping[str, str]) -> tuple[list[Step], list[str]]:
@@ -73,12 +73,12 @@ def plan_growth(
 ) -> tuple[list[Step], list[str]]:
     """Return the steps that grow an array, and the notes to print afterwards.
 
-    md cannot reshape an array that has a partial parity log (PPL), so the log is disabled during the reshape. If `new`
-    is empty, return the remaining steps of an interrupted command.
+    md cannot reshape an array that has a partial parity log (PPL), so the log is disabled during the reshape. If
+    `new_disks` is empty, return the remaining steps of an interrupted command.
     """
     array, path = state.storage_set.name, f"/dev/{state.storage_set.name}"
     if devices.md_attribute(array, "level") not in _GROWABLE_LEVELS:
-        raise refusal(f"{array} is no RAID 5 or 6, so more disks would not make it larger", Exit.CONFIG)
+        raise refusal(f"{array} is not a RAID 5 or 6, so more disks would not make it larger", Exit.CONFIG)
     if state.storage_set.journal:
         raise refusal(f"{array} has a write cache, and Linux cannot add disks to such an array", Exit.CONFIG)
     policy = devices.md_attribute(array, "consistency_policy")
@@ -88,12 +88,12 @@ def plan_growth(
     final_notes = [f"{array} is larger. Give the new space to a volume: quorate storage extend {array} VOLUME +SIZE"]
     is_growing = devices.md_attribute(array, "reshape_position").isdecimal()
     if is_growing and new:
-        raise refusal(f"{array} is still growing; let that end first: quorate storage grow {array}", Exit.UNSAFE)
+        raise refusal(f"{array} is still growing; let that finish first: quorate storage grow {array}", Exit.UNSAFE)
     if not is_growing and (
         devices.missing_disk_count(array) or devices.md_attribute(array, "sync_action") not in ("idle", "check")
     ):
         raise refusal(
-            f"{array} lacks a disk, or md repairs it: wait until `cat /proc/mdstat` shows it whole and idle",
+            f"{array} lacks a disk, or md repairs it: wait until `cat /proc/mdstat` shows it complete and idle",
             Exit.UNSAFE,
         )
     if not new:

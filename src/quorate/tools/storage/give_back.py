@@ -1,7 +1,8 @@
 """`quorate storage give-back`: move storage sets back to their home controller, the node where they normally run.
 
-The command checks that the move is safe, adds a location constraint that lasts only as long as the command, and waits
-for the set to arrive. A volume's "front" is the resource that exports it by iSCSI on both controllers.
+A storage set is a RAID array with its volumes, and a volume's "front" is the resource that exports it by iSCSI on both
+controllers. The command checks that the move is safe, adds a location constraint that lasts only as long as the
+command, and waits for the set to arrive.
 """
 
 from __future__ import annotations
@@ -80,17 +81,17 @@ def _network_problems(state: SetState, home: Node) -> Iterator[str]:
     for port, links in state.ports.items():
         match links.get(home.name):
             case False:
-                yield f"the port {port} of {home.name} has no link; look at its cable and switch"
+                yield f"the port {port} of {home.name} has no link; check its cable and switch"
             case None:
-                yield f"nobody has looked at the port {port} of {home.name} yet; see that its monitor runs there"
+                yield f"the port {port} of {home.name} has not been checked yet; make sure that its monitor runs there"
             case True:
                 pass
     for volume, paths in state.paths.items():
         home_path = next((path for path in paths if path.node == home.name), None)
         if home_path is None:
-            yield f"{home.name} does not pass on the volume {volume} yet, so its clients would lose their path; see `crm_mon` for its front"
+            yield f"{home.name} does not serve the volume {volume} yet, so its clients would lose their path; see `crm_mon` for its front"
         elif home_path.worry:
-            yield f"{home.name} does not pass on the volume {volume}: {home_path.worry}"
+            yield f"{home.name} does not serve the volume {volume}: {home_path.worry}"
 
 
 def _disk_problems(state: SetState) -> Iterator[str]:
@@ -98,9 +99,9 @@ def _disk_problems(state: SetState) -> Iterator[str]:
     write cache.
     """
     if state.worry is None:
-        yield f"nobody has looked at the RAID {state.storage_set.name} since it was started on {state.node}; wait for its monitor"
+        yield f"the RAID {state.storage_set.name} has not been checked since it was started on {state.node}; wait for its monitor"
     elif state.worry:
-        yield f"{state.worry}; wait until that is over, or mend it"
+        yield f"{state.worry}; wait until that is over, or fix it"
 
 
 def _past_failure_problems(ws: WorkingSet, state: SetState, home: Node) -> Iterator[str]:
@@ -113,7 +114,7 @@ def _past_failure_problems(ws: WorkingSet, state: SetState, home: Node) -> Itera
         reasons = [failure.exit_reason for failure in failures if failure.exit_reason]
         detail = f" ({reasons[-1]})" if reasons else ""
         yield (
-            f"{state.storage_set.name} has failed on {home.name} before{detail}; mend that, then forget it: "
+            f"{state.storage_set.name} has failed on {home.name} before{detail}; fix that, then clear the failure: "
             f"crm resource cleanup {state.storage_set.resource} {home.name}"
         )
 
@@ -205,7 +206,7 @@ def give_back(backend: Backend, name: str | None, wall_clock: Clock, *, dry_run:
             echo([f"  {line}" for line in simulate_summary.format_summary(simulate_give_back(ws, state))])
         return Exit.OK
     if not backend.live:
-        raise CommandFailed(Exit.DISCONNECT, "A set goes home in a running cluster only; CIB_file or CIB_shadow is set")
+        raise CommandFailed(Exit.DISCONNECT, "A set can be given back only in a running cluster; CIB_file or CIB_shadow is set")
     for state in selected:
         _announce(ws, state)
         _move_home(backend, state, wall_clock)

@@ -1,4 +1,4 @@
-"""Removes a storage set or a volume from the configuration.
+"""Removes a storage set (a RAID array with its volumes and exports) or one volume from the configuration.
 
 The resources are first stopped in the right order, and then deleted. The data on the disks is left alone.
 """

@@ -1,10 +1,10 @@
 """`quorate storage rename`: rename a storage set's array, its volume group and its configuration objects. Clients pause
 meanwhile.
 
-Everything that clients know stays the same: the iSCSI target names, the directories and the addresses. The set's
-resource agent renames the on-disk metadata when it starts the set, on whichever controller that happens. So one
-configuration change performs the rename, and another one undoes it. A volume's "front" is the resource that exports it
-by iSCSI.
+A storage set is a RAID array with its volumes, served by one of two controllers (cluster nodes). A volume's "front" is
+the resource that exports it by iSCSI. Everything that clients know stays the same: the iSCSI target names, the
+directories and the addresses. The set's resource agent renames the on-disk metadata when it starts the set, on
+whichever controller that happens. So one configuration change performs the rename, and another one undoes it.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ def rename(call: Invocation, state: SetState, new: str, devices: Devices, *, dry
         "They mount the same directories" if state.storage_set.shares else "The names of its iSCSI targets are the same"
     )
     echo(
-        ["Done", f"Clients go on as before. {unchanged_note}.", f"To take it back: quorate storage rename {new} {old}"]
+        ["Done", f"Clients continue as before. {unchanged_note}.", f"To undo this: quorate storage rename {new} {old}"]
     )
     return Exit.OK
 
@@ -78,12 +78,12 @@ def _check_can_rename(state: SetState, new: str, devices: Devices) -> None:
         raise refusal(f"{name} exports nothing by iSCSI or NFS, and only such sets can be renamed", Exit.CONFIG)
     if state.whereabouts is SetLocation.AWAY:
         raise refusal(
-            f"{name} {state.location_text}: it would go home now. Do that first: quorate storage give-back {name}",
+            f"{name} {state.location_text}: it would move to its home controller now. Do that first: quorate storage give-back {name}",
             Exit.UNSAFE,
         )
     if devices.missing_disk_count(name) or devices.md_attribute(name, "sync_action") not in _IDLE_SYNC_ACTIONS:
         raise refusal(
-            f"{name} lacks a disk, or md repairs it: wait until `cat /proc/mdstat` shows it whole and idle", Exit.UNSAFE
+            f"{name} lacks a disk, or md repairs it: wait until `cat /proc/mdstat` shows it complete and idle", Exit.UNSAFE
         )
     if devices.md_attribute(new, "array_state") not in ("", "clear"):
         raise refusal(f"this controller has another array that is called {new}", Exit.EXISTS)

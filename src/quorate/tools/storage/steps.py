@@ -1,6 +1,7 @@
-"""Runs the commands of `quorate storage` on this controller.
+"""Runs the system commands (mdadm, LVM) of `quorate storage` on this controller, and looks up storage sets.
 
-A change consists of steps. Their commands are shown first, then run, and rolled back if one of them fails.
+A controller is one of the two cluster nodes that share the disks, and a storage set is a RAID array with its volumes. A
+change consists of steps. Their commands are shown first, then run, and rolled back if one of them fails.
 """
 
 from __future__ import annotations
@@ -109,8 +110,8 @@ def _roll_back(completed: Sequence[Step], remaining: Sequence[Step], resume_hint
         try:
             execute(step.undo)
         except CommandFailed as failure:
-            return [f"and it could not be taken back: {failure.message}"]
-    return ["nothing was changed" if not completed else "what was done before was taken back"]
+            return [f"and it could not be rolled back: {failure.message}"]
+    return ["nothing was changed" if not completed else "the earlier steps were rolled back"]
 
 
 def require_local_set(backend: Backend, name: str, now: int) -> SetState:

@@ -1,7 +1,7 @@
-"""Extends, adds and removes volumes of a running storage set.
+"""Extends, adds and removes volumes of a running storage set (a RAID array with its volumes and exports).
 
-The functions return the LVM and file system commands to run, or stage the configuration change. The commands in
-`changing` call them.
+The functions return the LVM and file system commands to run, or stage the configuration change. The `quorate storage`
+commands call them.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ _INHERITED_PARAMETERS = (
 def plan_extension(state: SetState, volume: str, size: str, devices: Devices) -> tuple[list[Step], list[str]]:
     """Return the steps that extend a volume, and the notes to print afterwards. Raises CommandFailed."""
     if _SIZE.fullmatch(size) is None:
-        raise refusal(f"{size!r} is no size: give the new one like 600G, or what is to be added like +100G")
+        raise refusal(f"{size!r} is not a size: give the new size like 600G, or the increase like +100G")
     group = layout.volume_group_name(state.storage_set.name)
     if volume in ("", ".", "..") or "/" in volume or not devices.kernel_name(f"/dev/{group}/{volume}"):
         raise refusal(f"{state.storage_set.name} has no volume {volume}".rstrip(), Exit.NOSUCH)

@@ -1,1 +1,4 @@
-"""The client of the store, and what `quorate claim` and `quorate store` do with it."""
+"""The client of the two-node key-value store, and the code behind `quorate store` and `quorate claim`.
+
+A claim is a named lock in the store that at most one node holds.
+"""

@@ -1,10 +1,17 @@
-"""The messages between the guardian of a claim and its caller, which is `quorate claim` or a program that uses `quorate.claims`.
+"""The messages between the guardian of a claim and its caller, which is `quorate claim` or a program that uses
+`quorate.claims`.
 
-    caller      Order          Begin   (BlockLeft)            Dismiss
-    guardian          Ready                         Finished
+A claim is a named lock that at most one node holds. The guardian is a helper process that keeps it while a job runs.
+The messages are sent in this order:
 
-The caller takes the name between `Ready` and `Begin`, and releases it between `Finished` and `Dismiss`. If the channel closes anywhere
-after `Ready` without `Dismiss`, the guardian releases the name as soon as the job is over.
+1. caller: `JobSpec`
+2. guardian: `Ready`
+3. caller: `Begin`, and later `BlockLeft` if the job is a `with` block
+4. guardian: `Finished`
+5. caller: `Dismiss`
+
+The caller acquires the claim between `Ready` and `Begin`, and releases it between `Finished` and `Dismiss`. If the
+channel closes anywhere after `Ready` without `Dismiss`, the guardian releases the claim as soon as the job is over.
 
 The tags are fixed: after an upgrade, a caller that still runs starts a guardian of the new build.
 """
@@ -28,8 +35,8 @@ class Order(msgspec.Struct, frozen=True, kw_only=True, tag="Order"):
     """The job to guard: either a `command` with its `environment`, or a `with` block in the calling program."""
 
     run_dir: bytes  # the runtime directory, which contains the store's socket
-    holder: str
-    name: str
+    holder: str  # a unique token that identifies this holder of the claim
+    name: str  # the name of the claim
     caller: int  # the PID of the calling program
     command: tuple[bytes, ...] = ()
     environment: dict[bytes, bytes] = {}

@@ -96,12 +96,12 @@ class StoreConnection:
         except PermissionError:
             self.close()
             raise CommandFailed(
-                Exit.INSUFFICIENT_PRIV, f"No permission to ask {self.path}: be root, or in the group haclient"
+                Exit.INSUFFICIENT_PRIV, f"No permission to connect to {self.path}: run as root, or join the group haclient"
             ) from None
         except (EOFError, OSError, msgspec.MsgspecError) as error:
             self.close()
             reason = getattr(error, "strerror", None) or str(error) or "no answer"
-            remedy = "is quorate running, and has its quorate.toml a table [store]?"
+            remedy = "is quorate running, and does its quorate.toml have a [store] table?"
             raise StoreUnreachable(
                 Exit.DISCONNECT, f"No store answers on this node ({self.path}: {reason}); {remedy}"
             ) from None
@@ -120,4 +120,4 @@ def reply_error(answer: requests.Reply | requests.StoreState) -> CommandFailed:
         return CommandFailed(Exit.TEMPFAIL, format_refusal(answer))
     if isinstance(answer, requests.Refused):
         return CommandFailed(Exit.ERROR, format_refusal(answer))
-    return CommandFailed(Exit.PROTOCOL, "The store's answer makes no sense: is it of another version?")
+    return CommandFailed(Exit.PROTOCOL, "The store sent an unexpected reply: does it run another version?")

@@ -43,7 +43,7 @@ class Guardian:
         self, channel: socket.socket, order: Order, job: CommandJob | BlockJob, connection: StoreConnection
     ) -> None:
         self._channel, self._order, self._job, self._connection = channel, order, job, connection
-        self._confirmed_at = 0.0
+        self._confirmed_at = 0.0  # when the store last answered a renewal
         self._is_terminated = False
         self._is_store_disabled = False
 

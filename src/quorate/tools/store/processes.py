@@ -27,7 +27,7 @@ _PR_SET_CHILD_SUBREAPER = 36
 
 
 class Process(msgspec.Struct, frozen=True, kw_only=True):
-    """A live process. `started` is its start time in clock ticks since boot, which distinguishes it from a later
+    """A live process. `start_ticks` is its start time in clock ticks since boot, which distinguishes it from a later
     process with the same PID.
     """
 
@@ -71,7 +71,7 @@ def with_descendants(roots: Iterable[Process], processes: Iterable[Process]) -> 
 
 
 def descendants(pid: int, *, without: frozenset[tuple[int, int]] = frozenset()) -> list[Process]:
-    """Return the descendants of `pid`, except the children whose identity is in `without` and their descendants.
+    """Return the descendants of `pid`, except the children whose identity is in `excluded` and their descendants.
 
     The guardians of nested claims are left out, because they must survive to release their claims.
     """
@@ -108,7 +108,7 @@ def send_signal(processes: Iterable[Process], signum: int) -> None:
 
 
 def terminate(find: Callable[[], list[Process]]) -> None:
-    """Send SIGTERM to the processes that `find` returns, later SIGKILL, and return when none is left."""
+    """Send SIGTERM to the processes that `find_processes` returns, later SIGKILL, and return when none is left."""
     send_signal(find(), signal.SIGTERM)
     deadline = now() + TERMINATE_SECONDS
     while processes := find() or find():  # one scan can miss a process whose parent forks and exits meanwhile

@@ -24,9 +24,9 @@ def release_with_retries(
 ) -> None:
     """Release the holder's claim, or let it expire at `keep_until`. Raises the last CommandFailed when it gives up.
 
-    Wait indefinitely for a store that cannot decide yet, and for `ABSENT_SECONDS` for one that does not respond. Once
-    `is_terminated` returns true, wait only as long as fencing takes in the first case, and as long as replacing the
-    store's process takes in the second.
+    Wait indefinitely for a store that cannot decide yet, and for `STORE_ABSENT_SECONDS_MAX` for one that does not
+    respond. Once `is_terminated` returns true, wait only as long as fencing takes in the first case, and as long as
+    replacing the store's process takes in the second.
     """
     answered_at = unterminated_at = holding.now()
     pause_seconds = holding.AGAIN_SECONDS

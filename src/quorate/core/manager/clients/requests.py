@@ -148,7 +148,7 @@ class Requests(ManagerPart):
         self._doubts = LivenessChecks(cluster, signs, settings)
         self._unversioned = UnversionedState(cluster, arbitration, waiting_for, link_facts)
         self._subscribers: dict[int, tuple[Any, ...]] = {}  # by client: the state that it was last notified of
-        # by agent: the (client, serial) pairs that wait for it
+        # by agent: the (client, serial) pairs that wait for its metadata
         self._metadata: dict[str, list[tuple[int, int]]] = {}
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:

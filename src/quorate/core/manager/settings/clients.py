@@ -36,6 +36,7 @@ from .switching import ENGINE_CHANGE_PREFIX, Switching
 WAIT_NS = 20 * SECOND
 OPEN_MAX = 100
 CLIENTS_TIMER = "settings-clients"
+# Pacemaker's exit codes, which the replies carry.
 OK, CONFIGURATION, DISCONNECTED, QUORUM, UNSAFE, INDETERMINATE = 0, 78, 102, 106, 107, 112
 
 
@@ -75,7 +76,8 @@ class SettingsRequests:
             if len(self._open) >= OPEN_MAX:
                 return [self._reply(event.client, request.serial, agreed, UNSAFE, say("refusals.too-many-changes"))]
             rc, message = self._refusal(request, agreed, now)
-            if rc not in (OK, DISCONNECTED):  # DISCONNECTED may pass: a view change takes a moment
+            # RC_DISCONNECTED may be temporary: a view change takes a moment
+            if rc not in (OK, DISCONNECTED):
                 return [self._reply(event.client, request.serial, agreed, rc, message)]
             if not rc and agreed is not None and request.next.is_equivalent(agreed):
                 return [self._reply(event.client, request.serial, agreed)]
@@ -117,9 +119,9 @@ class SettingsRequests:
         return out
 
     def _refusal(self, request: SettingsChange, agreed: Agreed | None, now: int) -> tuple[int, Said]:
-        """Return the exit code and the reason if the change must not be tried now, or else `(OK, "")`.
+        """Return the exit code and the reason if the change must not be tried now, or else `(RC_OK, "")`.
 
-        `DISCONNECTED` marks a temporary obstacle, for which the change waits.
+        `RC_DISCONNECTED` marks a temporary obstacle, for which the change waits.
         """
         state, situation = self._cluster.state, self._cluster.situation
         if not situation.synced:
@@ -175,8 +177,8 @@ class SettingsRequests:
         return say("refusals.old-release", nodes=older_members) if older_members else ""
 
     def _engine_change_refusal(self, agreed: Agreed, proposed: Agreed) -> tuple[int, Said]:
-        """Return the exit code and the reason if the engine (the membership layer) cannot be changed now, or else `(OK,
-        "")`.
+        """Return the exit code and the reason if the engine (the membership layer) cannot be changed now, or else
+        `(RC_OK, "")`.
         """
         if not msgspec.structs.replace(proposed, engine=agreed.engine).is_equivalent(agreed):
             return CONFIGURATION, say("refusals.engine-alone", engine=proposed.engine)

@@ -1,7 +1,8 @@
-"""Actions of collective resources (groups, clones and bundles).
+"""The scheduler's actions for collective resources (groups, clones and bundles).
 
-A collective has pseudo-actions that stand for the actions of all its members. This module creates them, derives their
-flags from those of the members, and orders the instances of interleaved clones.
+A collective has pseudo-actions that represent the actions of all its members. This module creates them, derives their
+flags from those of the members, and orders the instances of interleaved clones. A task is the name of an operation,
+such as "start".
 """
 
 from __future__ import annotations
@@ -27,6 +28,7 @@ from ..working_set.terms import (
 )
 from .notifications import create_promotion_operations, create_pseudo_operations
 
+# Bits that describe what an instance does in this transition.
 STARTING, STOPPING, ACTIVE, RESTARTING = 1, 2, 4, 8
 
 
@@ -273,7 +275,8 @@ def update_interleaved(
 ) -> int:
     """Apply an ordering between two interleaved collectives to each pair of instances on the same node.
 
-    Return a bit mask: 1 if the `first` side changed, 2 if the `then` side did.
+    `mask` selects the action flags to propagate. Return a bit mask: 1 if the `first` action changed, 2 if the `then`
+    action did.
     """
     ws = updater.ws
     assert first.rsc is not None and then.rsc is not None

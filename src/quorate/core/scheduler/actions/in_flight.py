@@ -1,9 +1,11 @@
 """Fits the operations that are already in flight (`facts/in_flight`) into a new transition.
 
 An in-flight operation is "adopted" when an action of the new graph is marked as being that operation; the controller
-then waits for it instead of requesting it again. A start or promotion first counts as done. If the resource stays in
-place, a second scheduler pass "takes it back", which means treating it as not done yet, so that later actions wait for
-it. An operation of an unmanaged resource is "awaited": only that action stays in the graph.
+then waits for it instead of requesting it again.
+
+A start or promotion first counts as done. If the resource stays in place, the operation is "lasting", and a second
+scheduler pass reverts it, which means treating it as not done yet, so that later actions wait for it. An operation of
+an unmanaged resource is "awaited": only that action stays in the graph.
 """
 
 from __future__ import annotations

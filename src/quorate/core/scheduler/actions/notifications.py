@@ -28,7 +28,7 @@ class Notifier(msgspec.Struct, eq=False):
     )  # State or task -> [(resource, node name)].
     # The `notify_*` meta attributes that the agents receive.
     keys: dict[str, str] = msgspec.field(default_factory=dict)
-    allowed: dict[int, int] | None = None  # The clone's allowed nodes.
+    allowed: dict[int, int] | None = None  # The clone's allowed nodes, as node index -> score.
 
 
 def _create_notify_pseudo_action(ws: WorkingSet, rsc: Resource, action: Action, task: str, kind: str) -> Action:

@@ -27,8 +27,9 @@ from ..working_set.terms import (
 from . import fencing, in_flight, recurring
 from .parameter_changes import schedule_cleanup
 
+# One-letter names of the roles, to keep the table below readable.
 U, S, A, N, P = Role.UNKNOWN, Role.STOPPED, Role.STARTED, Role.UNPROMOTED, Role.PROMOTED
-# The next role on the way to a target role: NEXT[current][target].
+# The next role on the way to a target role: NEXT_ROLE[current][target].
 NEXT = (
     (U, S, S, S, S),
     (S, S, A, N, N),

@@ -1,6 +1,7 @@
 """Orders actions after probes, so that nothing is stopped or restarted because of a state that is not known yet.
 
-Some orderings only apply in a quorate cluster. A CIB that Pacemaker wrote gets Pacemaker's orderings.
+Some orderings only apply to a CIB that quorate manages (`is_quorate_cib`). A CIB that Pacemaker wrote gets Pacemaker's
+orderings.
 """
 
 from __future__ import annotations
@@ -51,7 +52,7 @@ def _order_refresh_probes(ws: WorkingSet, refreshed: set[tuple[int, str]]) -> No
     ]
     if not probes:
         return
-    # By the index of the resource they need. The flag says whether they need it from other nodes too.
+    # The dependents of each resource, by its index. The flag says whether they depend on it from other nodes too.
     dependents: dict[int, list[tuple[Resource, bool]]] = {}
     for colocation in ws.colocations:
         if colocation.score > 0:

@@ -1,4 +1,6 @@
-"""Schedules probes, which find out where resources are active, and orders starts and promotions after them."""
+"""The scheduler step that creates probes, which find out where resources are active, and orders starts and promotions
+after them.
+"""
 
 from __future__ import annotations
 
@@ -140,9 +142,9 @@ def probe_primitive(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     action.flags &= ~OPTIONAL
     fencing.order_vs_unfence(ws, rsc, node, action, ORDERED)
     if node not in rsc.running_on:
-        action.meta["op_target_rc"] = "7"
+        action.meta["op_target_rc"] = "7"  # OCF_NOT_RUNNING
     elif rsc.role is Role.PROMOTED:
-        action.meta["op_target_rc"] = "8"
+        action.meta["op_target_rc"] = "8"  # OCF_RUNNING_PROMOTED
     top = rsc.top if rsc.top.kind is ResourceVariant.CLONE else rsc
     flags = ORDERED
     if not action.runnable:

@@ -1,4 +1,6 @@
-"""Schedules the recurring operations that should run in a resource's new state, and cancels the others."""
+"""The scheduler step that creates the recurring operations that should run in a resource's new state, and cancels the
+others.
+"""
 
 from __future__ import annotations
 
@@ -113,7 +115,7 @@ def _schedule_active_monitor(ws: WorkingSet, rsc: Resource, start: Action, node:
     if not start.runnable or not node.online or node.unclean:
         action.flags &= ~RUNNABLE
     if rsc.next_role is Role.PROMOTED:
-        action.meta["op_target_rc"] = "8"
+        action.meta["op_target_rc"] = "8"  # OCF_RUNNING_PROMOTED
     if rsc.managed:
         flags = FIRST_IMPLIES_THEN | UNRUNNABLE_FIRST_BLOCKS
         add_ordering(ws, rsc, op_key(rsc.id, "start"), None, None, None, action, flags)
@@ -154,7 +156,7 @@ def _schedule_stopped_monitors(ws: WorkingSet, rsc: Resource, node: Node | None,
 
 def _schedule_stopped_monitor(ws: WorkingSet, rsc: Resource, node: Node, op: _Recurring, is_running: bool) -> None:
     action = new_action(ws, rsc, op.key, op.name, node, is_running)
-    action.meta["op_target_rc"] = "7"
+    action.meta["op_target_rc"] = "7"  # OCF_NOT_RUNNING
     if rsc.managed:
         for probe_action in _actions_on_node(rsc, op_key(rsc.id, "monitor"), node):
             order(probe_action, action, UNRUNNABLE_FIRST_BLOCKS)

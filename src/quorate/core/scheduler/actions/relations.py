@@ -1,4 +1,8 @@
-"""Turns orderings, which name resources and action keys, into relations between concrete actions."""
+"""The scheduler step that turns orderings, which name resources and action keys, into relations between concrete
+actions.
+
+As in Pacemaker, an ordering says that its `first` action comes before its `then` action.
+"""
 
 from __future__ import annotations
 

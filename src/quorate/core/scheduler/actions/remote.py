@@ -157,6 +157,7 @@ def _order_remote_action(ws: WorkingSet, action: Action, node: Node, remote: Res
             _order_start_then_action(ws, remote, action, 0)
 
 
+# The tasks that are routed through the connection's old node when the connection moves.
 _BEFORE_MOVE = ("stop", "demote", "migrate_to", "migrate_from", "cancel")
 
 

@@ -68,6 +68,6 @@ def _schedule_reprobe(ws: WorkingSet, unseen: Unseen) -> None:
     if not find_actions(rsc, key, node):
         probe = new_action(ws, rsc, key, "monitor", node, False)
         probe.flags &= ~OPTIONAL
-        probe.meta["op_target_rc"] = "7"
+        probe.meta["op_target_rc"] = "7"  # OCF_NOT_RUNNING
         probe.meta[ASKED_AGAIN] = str(ws.now)
         probe.meta[ENDS_DOUBT] = "true"

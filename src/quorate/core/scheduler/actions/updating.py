@@ -1,6 +1,9 @@
 """Propagates action flags along ordering relations: a required or unrunnable action changes the actions ordered before
 and after it.
 
+The scheduler runs this once all actions are ordered. A relation leads from a `first` action to a `then` action, and a
+collective is a group, clone or bundle.
+
 Propagation terminates because flags are only ever cleared (optional, runnable) or recounted (for actions that need a
 minimum number of runnable predecessors).
 """
@@ -42,7 +45,7 @@ from ..working_set.terms import (
 )
 from .collectives import action_flags, can_interleave, update_interleaved
 
-FIRST_CHANGED, THEN_CHANGED = 1, 2
+FIRST_CHANGED, THEN_CHANGED = 1, 2  # Change bits: which of a relation's two actions had its flags changed.
 _MANY_RELATIONS = 40  # An action with more incoming relations is not fully rechecked on every change.
 _DEPTH_MAX = 24  # How deeply member changes are followed at once; deeper ones are queued.
 
@@ -110,9 +113,10 @@ class RelationUpdater:
         self.ws = ws
         # Member actions to recheck, after a relation was applied to their collective.
         self.changed_members: list[Action] = []
-        # Blocked by a colocation; their successors may have been checked already.
+        # Actions that a colocation has blocked; their successors may have been checked already.
         self.blocked: list[Action] = []
         self.depth = 0
+        # The number of further updates that may be made, which bounds the run time.
         self.budget = 200 * (len(ws.actions) + 100)
 
     def push(self, action: Action) -> None:

@@ -1,7 +1,8 @@
 """Decides which resources are not started in a two-node cluster without split-brain protection (a "defence").
 
-`core/manager/safety` sets `two-nodes-without-defence=refused` when there is neither fencing nor an arbiter. Until the
-operator accepts the risk of running twice, resources that must run on only one node are refused (`new_actions`).
+`core/manager/safety` sets `two-nodes-without-defence=refused` when there is neither fencing nor an arbiter (an external
+tie-breaker). Until the operator accepts the risk of running twice, resources that must run on only one node are refused
+(`new_actions`).
 
 Resources behind a lock are exempt. `ocf:quorate:lock` runs on one node at a time, whether or not the nodes can see each
 other. So does a resource that is mandatorily ordered after it and colocated with it, the later members of its group,

@@ -1,5 +1,8 @@
-"""Creates resource actions with their configured settings, and marks them unrunnable if the node or quorum does not
-allow them.
+"""Creates the scheduler's resource actions with their configured settings, and marks them unrunnable if the node or
+quorum does not allow them.
+
+A task is the name of an operation, such as "start". An optional action is not executed unless an ordering makes it
+required.
 """
 
 from __future__ import annotations

@@ -126,7 +126,7 @@ def order_stops(ws: WorkingSet, first: Resource, then: Resource, flags: int) -> 
     order_tasks(ws, first, "stop", then, "stop", flags)
 
 
-OPTIONAL, MANDATORY, SERIAL = "optional", "mandatory", "serialize"
+OPTIONAL, MANDATORY, SERIAL = "optional", "mandatory", "serialize"  # The values of an ordering's `kind`.
 
 
 def _kind(ws: WorkingSet, element: etree._Element) -> str:
@@ -340,7 +340,7 @@ def _order_sets(
     kind: str,
     symmetrical: bool,
 ) -> None:
-    """Order the set `after` behind the set `before`, and add the inverse ordering if it is symmetrical."""
+    """Order `then_set` after `first_set`, and add the inverse ordering if it is symmetrical."""
     _order_sets_one_way(
         ws, element, before, after, kind, "symmetric" if symmetrical else "asymmetric", before.action, after.action
     )

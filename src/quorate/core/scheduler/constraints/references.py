@@ -17,7 +17,8 @@ if TYPE_CHECKING:
 
 
 def expand_reference(ws: WorkingSet, name: str) -> list[str] | None:
-    """Return the resource ids that the name of a resource, tag or template stands for, or None if the name is unknown."""
+    """Return the resource ids that the name of a resource, tag or template refers to, or None if the name is unknown.
+    """
     if name in ws.resource_by_id and ws.resource_by_id[name].number < 0:
         return [name]
     if name in ws.templates:

@@ -200,7 +200,7 @@ def clone_constraints(ws: WorkingSet, clone: Resource) -> None:
         order_stops(ws, clone, instance, THEN_IMPLIES_FIRST_GRAPHED)
         order_tasks(ws, instance, "stop", clone, "stopped", FIRST_IMPLIES_THEN_GRAPHED)
         if clone.clone.ordered:
-            # All earlier ones: an instance without an action would break a simple chain.
+            # Order it after all earlier instances, because one without an action would break a simple chain.
             for previous in earlier:
                 order_starts(ws, previous, instance, ORDERED)
                 order_stops(ws, instance, previous, ORDERED)

@@ -21,7 +21,7 @@ from .resources import limit_instances, remote_connection_xml, unpack_resource
 REMOTE_PORT = "3121"
 PACEMAKERS_DAEMON = "/usr/sbin/pacemaker-remoted"
 BUNDLE_NODE_SCORE = 500
-UNAME = "#uname"  # Stands for the name of the node that hosts the container.
+UNAME = "#uname"  # A placeholder for the name of the node that hosts the container.
 
 
 def unpack_bundle(ws: WorkingSet, bundle: Resource, element: etree._Element) -> bool:
@@ -286,8 +286,8 @@ def is_unsupported_connection(rsc: Resource) -> bool:
 
 
 def disable_unsupported_bundles(ws: WorkingSet) -> None:
-    """In a quorate cluster, disable the connections into containers without quorate's daemon, and mark their guest
-    nodes offline.
+    """In a cluster that runs quorate, disable the connections into containers without quorate's daemon, and mark their
+    guest nodes offline.
     """
     if not ws.have_remote_nodes or not is_quorate_cib(ws):
         return

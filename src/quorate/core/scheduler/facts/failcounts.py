@@ -1,4 +1,6 @@
-"""Reads fail counts and last-failure times from node attributes, and decides whether they have expired."""
+"""Reads fail counts and last-failure times from node attributes for the scheduler, and decides whether they have
+expired.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""Records that a node must be fenced: as node state while the status section is unpacked, and as an action once actions
-can be created.
+"""Records that a node must be fenced: as node state while the scheduler unpacks the status section, and as an action
+once actions can be created.
 """
 
 from __future__ import annotations

@@ -33,7 +33,7 @@ _RC_UNKNOWN_TEXT = "193"
 _cached_integer = functools.lru_cache(256)(
     parse_score_integer
 )  # Thousands of entries have the same few intervals, results and states.
-# execution states
+# Execution statuses (the `op-status` attribute).
 (
     DONE,
     CANCELLED,
@@ -152,10 +152,10 @@ def in_order(operations: list[Operation]) -> list[Operation]:
 
 
 def active_span(ordered: Iterable[etree._Element]) -> tuple[int, int]:
-    """Return the positions of the entries in which the resource was last started and last stopped, or -1 where there is
-    none.
+    """Return the positions of the sorted entries in which the resource was last started and last stopped, or -1 where
+    there is none.
 
-    A promotion, or a monitor that found the resource running, stands for a start that is not recorded.
+    A promotion, or a monitor that found the resource running, counts as a start that is not recorded.
     """
     start = stop = implied_monitor = implied_clone = -1
     for position, op in enumerate(ordered):
@@ -187,7 +187,7 @@ def is_masked_probe(op: Operation) -> bool:
 
 
 def primitive_by_name(ws: WorkingSet, identifier: str) -> Resource | None:
-    """Return the primitive with this name. For an anonymous clone, return the first instance, which stands for all."""
+    """Return the primitive with this name. For an anonymous clone, return the first instance, which represents all."""
     rsc = ws.resource_by_id.get(identifier)
     if rsc is not None:
         return rsc if rsc.kind is ResourceVariant.PRIMITIVE else None

@@ -26,6 +26,7 @@ from quorate.model.cib.status_marks import ORIGIN
 from ..working_set import Node, Operation, Resource, Role, WorkingSet
 from .activity import set_active
 
+# The tasks that undo a start or a promotion.
 UNDOES = {"start": ("stop", "migrate_to"), "promote": ("demote", "stop")}
 OperationKey = tuple[str, str, str]  # resource, node, task
 

@@ -1,5 +1,5 @@
-"""Unpacks the configured nodes with their kind, attributes and site, and tells a quorate cluster from a CIB that
-Pacemaker wrote.
+"""Unpacks the configured nodes with their kind, attributes and site, and distinguishes the CIB of a cluster that runs
+quorate from one that Pacemaker wrote.
 """
 
 from __future__ import annotations
@@ -83,14 +83,13 @@ def unpack_nodes(ws: WorkingSet, nodes: etree._Element | None) -> None:
         sets_of(ws, element, "utilization").merge(node.utilization, rule_input, ws)
 
 
-# A quorate cluster differs from Pacemaker in its connections to guests. A CIB from Pacemaker is scheduled as Pacemaker
-# would.
+# quorate differs from Pacemaker in its connections to guests. A CIB from Pacemaker is scheduled as Pacemaker would.
 
-DC_VERSION_PREFIX = "quorate-"  # The prefix of the dc-version option in a quorate cluster.
+DC_VERSION_PREFIX = "quorate-"  # The prefix of the dc-version option in a cluster that runs quorate.
 
 
 def is_quorate_cib(ws: WorkingSet) -> bool:
-    """Return whether the CIB comes from a quorate cluster rather than from Pacemaker.
+    """Return whether the CIB comes from a cluster that runs quorate rather than Pacemaker.
 
     A replaced configuration may lack dc-version, so the node states are checked too: only the cluster writes those.
     """

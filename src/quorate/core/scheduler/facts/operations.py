@@ -1,5 +1,5 @@
-"""Reads the configured settings of operations (timeout, on-fail, role after a failure, interval), and compares their
-parameter digests.
+"""Reads the configured settings of operations for the scheduler (timeout, on-fail, role after a failure, interval), and
+compares their parameter digests.
 """
 
 from __future__ import annotations

@@ -123,8 +123,8 @@ class AttributeSets(PairSets):
     def merge(
         self, into: dict[str, str], rule_input: RuleInput | None, ws: WorkingSet, overwrite: bool = False
     ) -> None:
-        """Put the values into `into`, as `apply` does. Record the rules' problems and their next change time in the
-        working set.
+        """Put the sets' values into `values`, as `apply` does. Record the rules' problems and their next change time in
+        the working set.
         """
         self.apply(into, rule_input, overwrite)
         if self.has_rules and rule_input is not None:

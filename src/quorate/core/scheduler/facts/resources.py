@@ -168,7 +168,7 @@ def unpack_resource(
         if rsc.agent_class == "ocf" and not rsc.agent_provider:
             rsc.agent_provider = "heartbeat"
     read_meta(ws, rsc)
-    # Its name now belongs to another resource.
+    # The name of this removed resource now belongs to another resource.
     obsolete = removed and parent is None and identifier in ws.resource_by_id
     if identifier in ws.resource_by_id and not obsolete:
         ws.warn("resource-twice", say("warnings.resource-twice", resource=identifier), level="error")

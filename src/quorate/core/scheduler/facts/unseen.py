@@ -34,7 +34,8 @@ if TYPE_CHECKING:
     from lxml import etree
 
 NEVER_SEEN_REASON = "never-seen"  # The reason that is recorded for the ban.
-REPROBES_BEFORE_FENCING = 2  # `actions/unseen` pauses between the probes.
+# The number of repeated probes before the node may be fenced. `actions/unseen` pauses between them.
+REPROBES_BEFORE_FENCING = 2
 
 
 class Unseen(msgspec.Struct, frozen=True, eq=False):
@@ -43,7 +44,7 @@ class Unseen(msgspec.Struct, frozen=True, eq=False):
     rsc: Resource
     node: Node
     operations: list[Operation]  # The failed operations on the node, oldest first, and any that are in flight.
-    is_served: bool  # The resource is active on another node.
+    is_served: bool
     managed: bool  # The resource was managed before this history was unpacked.
 
     @property

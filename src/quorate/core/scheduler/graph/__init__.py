@@ -1,7 +1,7 @@
 """Builds the transition graph from the scheduled actions.
 
 This last stage of the scheduler decides which actions go into the graph, which inputs each one waits for, and which
-attributes it carries.
+attributes it carries. As in Pacemaker, a synapse is an action together with the inputs that must complete before it.
 """
 
 from __future__ import annotations
@@ -106,7 +106,7 @@ class _Builder:
     def __init__(self, ws: WorkingSet) -> None:
         self.ws = ws
         self.synapses: list[model.Synapse] = []
-        # A cache by (resource index, node index or -1).
+        # A cache of the agents' parameters, by (resource index, node index or -1).
         self.parameters: dict[tuple[int, int], dict[str, str]] = {}
         self.fields_by_resource: dict[int, _ResourceFields] = {}
 

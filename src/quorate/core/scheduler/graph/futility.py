@@ -17,7 +17,7 @@ from ..working_set import Action, Resource, ResourceVariant, WorkingSet
 from ..working_set.parts import is_active_now
 from ..working_set.terms import OPTIONAL, RUNNABLE
 
-Bans = tuple[tuple[str, str], ...]  # clone, node
+Bans = tuple[tuple[str, str], ...]  # (clone ID, node name) pairs
 
 
 def futile_placements(ws: WorkingSet, graph: Graph) -> Bans:

@@ -44,7 +44,8 @@ def show_scores(ws: WorkingSet, rsc: Resource, label: str) -> None:
 def assign(ws: WorkingSet, rsc: Resource, prefer: Node | None = None, stop_if_fail: bool = True) -> Node | None:
     """Assign a resource of any variant and return its node. A colocated group returns the node of its first member.
 
-    `prefer` wins if no other node has a higher score. With `stop_if_fail`, a resource that gets no node is stopped.
+    The node `prefer` wins if no other node has a higher score. With `stop_if_fail`, a resource that gets no node is
+    stopped.
     """
     return METHODS[rsc.kind].assign(ws, rsc, prefer, stop_if_fail)
 
@@ -71,7 +72,7 @@ def ignore_colocation(ws: WorkingSet, dependent: Resource, primary: Resource, co
 
 
 def sort_nodes(ws: WorkingSet, indexes: list[int], scores: dict[int, int] | None, active: Node | None) -> list[int]:
-    """Return the node indexes, best first: by score, then by load, then the `active` node, then by name."""
+    """Return the node indexes, best first: by score, then by load, then `active_node`, then by name."""
     nodes = ws.nodes
     strategy = ws.placement_strategy
 

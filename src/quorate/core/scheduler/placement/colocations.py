@@ -84,8 +84,8 @@ class Effect:
 
 
 def effect_of(dependent: Resource, primary: Resource, constraint: Colocation, preview: bool = False) -> int:
-    """Return the colocation's current `Effect`. With `preview`, ignore whether the two resources have been assigned
-    yet.
+    """Return the colocation's current `ColocationEffect`. With `preview`, ignore whether the two resources have been
+    assigned yet.
     """
     if not preview and primary.provisional:
         return Effect.NOTHING

@@ -188,7 +188,8 @@ RETRY_MS = 30_000
 OWN_PROVIDER, OWN_OTHERS = (
     "quorate",
     (("heartbeat", "makeRAID"),),
-)  # Agents that quorate ships under a provider and name that users already know.
+# quorate's own OCF provider, and the agents that it ships under a provider and name that users already know.
+)
 
 
 def _has_shipped_agent(rsc: Resource) -> bool:
@@ -265,11 +266,10 @@ def apply_fail_limits(ws: WorkingSet) -> None:
                 subject.reasons.append(Reason(Cause.FAIL_COUNT, rsc.id, node.index, -INFINITY))
 
 
-# Unseen resources (`facts/unseen`) that may be running on just one node, where the agent has only failed since boot and
-# the stop fails too.
-# Usually a daemon or a mount is not ready yet, so the agent is given time, and the resource is not started anywhere
-# meanwhile. If the agent keeps failing and another node could run the resource, the node is fenced, as after any failed
-# stop. At most one node is fenced for one resource.
+# The rest handles "unseen" resources (`facts/unseen`), which may be running on just one node, where the agent has only
+# failed since boot and the stop fails too. Usually a daemon or a mount is not ready yet, so the agent is given time,
+# and the resource is not started anywhere meanwhile. If the agent keeps failing and another node could run the
+# resource, the node is fenced, as after any failed stop. At most one node is fenced for one resource.
 
 
 def fence_for_unseen_resources(ws: WorkingSet) -> None:

@@ -134,7 +134,7 @@ def forbid_everywhere(rsc: Resource) -> None:
 
 def _preferred_node(collective: Resource, instance: Resource, optimal: int) -> Node | None:
     """Return the instance's current node if the instance is healthy and the node is available and has fewer than
-    `optimal` instances.
+    `even_share` instances.
     """
     if not instance.running_on and not any(child.running_on for child in instance.children):
         return None
@@ -168,7 +168,7 @@ def _assign_early(
     max_per_node: int,
     available: int,
 ) -> bool:
-    """Assign an instance to its current node if that node would get one of the `available` remaining instances. Return
+    """Assign an instance to its current node if that node would get one of the `remaining_count` instances. Return
     whether it did.
     """
     score = instance.allowed.get(current.index)
@@ -231,10 +231,10 @@ def _ban_unavailable(ws: WorkingSet, collective: Resource, instance: Resource, m
 
 
 def find_compatible_instance(ws: WorkingSet, match: Resource, collective: Resource, current: bool) -> Resource | None:
-    """Return the instance of `collective` that shares a node with `match`.
+    """Return the instance of `collective` that shares a node with `rsc`.
 
-    If `match` has no node yet, try its allowed nodes, best first. `current` selects the current nodes instead of the
-    assigned ones.
+    If `rsc` has no node yet, try its allowed nodes, best first. `use_current_node` selects the current nodes instead of
+    the assigned ones.
     """
     instances = instances_of(collective)
     node = sole_node(match, current)

@@ -65,16 +65,17 @@ class Node(msgspec.Struct, eq=False, kw_only=True):
     unseen: bool = True  # The status section has no entry for the node.
     pending: bool = False  # The node is joining the cluster.
     shutdown: bool = False  # The node has requested a shutdown.
-    expected_up: bool = False
+    expected_up: bool = False  # The status section expects the node to be a member.
     standby: bool = False
-    standby_onfail: bool = False
+    standby_onfail: bool = False  # The node is in standby because of `on-fail=standby`.
     is_updated: bool = False  # A rolling update has put the node in standby.
     maintenance: bool = False
     unpacked: bool = False  # The node's resource history has been unpacked.
     is_dc: bool = False
     discovery_enabled: bool = True  # resource-discovery-enabled attribute of remote nodes
     remote_was_fenced: bool = False
-    remote_requires_reset: bool = False
+    remote_requires_reset: bool = False  # The remote or guest node must be fenced or restarted.
+    # The maintenance state that the status section records for the remote node.
     remote_maintenance: bool = False
     shutdown_time: int = 0  # Wall-clock seconds.
     feature_set: str | None = None
@@ -84,13 +85,13 @@ class Node(msgspec.Struct, eq=False, kw_only=True):
     fence_reason: Said | None = None  # why it must be fenced
     remote_resource: Resource | None = None  # the connection, for remote and guest nodes
     running: list[Resource] = msgspec.field(default_factory=list)  # primitives active here
-    num_resources: int = 0
-    assigned: list[Resource] = msgspec.field(default_factory=list)
+    num_resources: int = 0  # The number of resources assigned here.
+    assigned: list[Resource] = msgspec.field(default_factory=list)  # The primitives assigned here.
     fail_counts: dict[str, int] = msgspec.field(default_factory=dict)  # attribute name -> raw value, for tools
     capacity: dict[str, int] = msgspec.field(default_factory=dict)  # utilization left during assignment
     priority: int = 0  # The sum of the priorities of the resources running here, for `priority-fencing-delay`.
-    health: int = 0
-    base_score: int = 0
+    health: int = 0  # The sum of the node's health scores.
+    base_score: int = 0  # The `score` attribute of the node's element.
 
     @property
     def is_remote_or_guest(self) -> bool:
@@ -125,8 +126,8 @@ class Operation(msgspec.Struct, eq=False):
     """One entry of a resource's operation history (`lrm_rsc_op`)."""
 
     id: str
-    key: str
-    task: str
+    key: str  # The operation key, such as "web_start_0".
+    task: str  # The name of the operation, such as "start".
     interval_ms: int
     call_id: int
     rc: int
@@ -134,8 +135,8 @@ class Operation(msgspec.Struct, eq=False):
     node: Node
     history_id: str  # id of the lrm_resource
     xml: etree._Element
-    target_rc: int = -1
-    expected_rc: int = -1
+    target_rc: int = -1  # The return code that the transition key asks for, or -1 without a key.
+    expected_rc: int = -1  # Like `target_rc`, but inferred from the result if there is no key.
     exit_reason: str = ""
     last_change: int | None = None  # Wall-clock seconds, or None if the entry has no time.
     failed: bool = False
@@ -153,7 +154,7 @@ class Ticket(msgspec.Struct, eq=False, kw_only=True):
 class BundleReplica(msgspec.Struct, eq=False, kw_only=True):
     """One replica of a bundle, with the implicit resources that Pacemaker creates for it."""
 
-    offset: int
+    offset: int  # The replica's number in the bundle.
     ip: Resource | None = None
     container: Resource
     remote: Resource | None = None  # the connection to the guest node inside
@@ -172,9 +173,10 @@ class BundleInfo(msgspec.Struct, eq=False, kw_only=True):
     promoted_max: int = 0
     child: Resource | None = None  # the implied clone of the primitive inside
     replicas: list[BundleReplica] = msgspec.field(default_factory=list)
+    # The attributes of the container element, and those of `<network>` with the prefix "network:".
     settings: dict[str, str] = msgspec.field(default_factory=dict)
     control_port: str | None = None
-    has_our_daemon: bool = False
+    has_our_daemon: bool = False  # The containers run `quorate remote`.
     add_host: bool = True
     ports: list[dict[str, str]] = msgspec.field(default_factory=list)
     mounts: list[dict[str, str]] = msgspec.field(default_factory=list)
@@ -227,6 +229,7 @@ class Resource(msgspec.Struct, eq=False):
     agent_type: str = ""
     meta: dict[str, str] = msgspec.field(default_factory=dict)
     config_xml: etree._Element | None = None
+    # The resource's `<op>` elements.
     configured: list[ConfiguredOperation] = msgspec.field(default_factory=list)
     clone: CloneInfo | None = None
     bundle: BundleInfo | None = None
@@ -244,11 +247,11 @@ class Resource(msgspec.Struct, eq=False):
 
     # flags
     managed: bool = True
-    blocked: bool = False
+    blocked: bool = False  # No action may be scheduled for it, as after a failed stop.
     removed: bool = False  # formerly "orphan": no longer configured
     maintenance: bool = False
     critical: bool = True
-    unique: bool = False
+    unique: bool = False  # False for an anonymous clone and its instances.
     promotable: bool = False
     notify: bool = False
     migratable: bool = False
@@ -259,23 +262,25 @@ class Resource(msgspec.Struct, eq=False):
     is_fencing_device: bool = False
     is_unfencing_device: bool = False
     is_remote_connection: bool = False
-    removed_filler: bool = False
+    removed_filler: bool = False  # It is no longer configured, and ran inside a container.
     exclusive_discovery: bool = False
+    # With `multiple-active=stop_unexpected`, only the instances on other nodes than the assigned one are stopped.
     stop_unexpected: bool = False
     use_container_ip: bool = False
-    reload: bool = False
+    reload: bool = False  # A reload is scheduled.
 
     # status
     role: Role = Role.STOPPED
     next_role: Role = Role.UNKNOWN
     next_role_reason: str | None = None
     running_on: list[Node] = msgspec.field(default_factory=list)
+    # The nodes on which its state is known, by node index.
     known_on: dict[int, Node] = msgspec.field(default_factory=dict)
     is_looked_for: bool = False  # A probe is in flight on an online node.
     pending_task: str | None = None  # "Starting", "Promoting", ... for display
     pending_node: Node | None = None
     pending_action: str | None = None  # task name
-    lock_node: Node | None = None
+    lock_node: Node | None = None  # The node to which a shutdown lock ties it.
     lock_time: int = 0
     partial_source: Node | None = None  # Set while a live migration is in progress.
     partial_target: Node | None = None
@@ -285,13 +290,13 @@ class Resource(msgspec.Struct, eq=False):
     container: Resource | None = None
     fillers: list[Resource] = msgspec.field(default_factory=list)  # resources inside this one
     operations: list[Operation] = msgspec.field(default_factory=list)
-    # last failure seen, for tools
+    # The failed history entries, for tools.
     failures: list[Operation] = msgspec.field(default_factory=list)
 
     # configuration looked up per node
     utilization: dict[str, int] = msgspec.field(default_factory=dict)
     parameter_cache: dict[int, dict[str, str]] = msgspec.field(default_factory=dict)
-    parameters_vary: bool = True
+    parameters_vary: bool = True  # Rules may make the parameters depend on the node.
 
     # placement
     allowed: dict[int, int] = msgspec.field(default_factory=dict)  # node index -> score
@@ -317,7 +322,7 @@ class Resource(msgspec.Struct, eq=False):
     action_by_key: dict[str, list[Action]] = msgspec.field(default_factory=dict)
     actions_by_task: dict[str, list[Action]] = msgspec.field(default_factory=dict)
     reasons: list[Reason] = msgspec.field(default_factory=list)
-    restarting: bool = False
+    restarting: bool = False  # Set while the actions of its restart are being created.
 
     @property
     def top(self) -> Resource:
@@ -432,7 +437,7 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
     cluster_delay_ms: int = 60_000
     placement_strategy: str = "default"
 
-    recheck_at: int | None = None
+    recheck_at: int | None = None  # The wall-clock second at which the scheduler must run again.
     resource_defaults: list[etree._Element] = msgspec.field(default_factory=list)
     op_defaults: list[etree._Element] = msgspec.field(default_factory=list)
 
@@ -445,23 +450,28 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
     actions: list[Action] = msgspec.field(default_factory=list)
     action_by_key: dict[str, list[Action]] = msgspec.field(default_factory=dict)
     score_lines: list[str] | None = None  # None unless scores were requested.
-    ledger: Ledger | None = None  # None unless explanations were requested.
+    # Records the cause of each score change. None unless explanations were requested.
+    ledger: Ledger | None = None
     rooms: list[UtilizationRecord] | None = None  # None unless utilization output was requested.
     next_action_id: int = 1
     early_actions: list[tuple[str, Resource | None, Node, str]] = msgspec.field(
         default_factory=list
     )  # Actions requested while the status was unpacked, as (task, resource, node, detail).
     acting: bool = False  # Unpacking has finished, so requested actions are created immediately.
+    # Parameter comparisons that must wait until the containers are assigned to nodes.
     deferred_checks: list[tuple[Resource, Node, Operation]] = msgspec.field(default_factory=list)
     fence_actions: dict[str, Action] = msgspec.field(default_factory=dict)
+    # Caches and intermediate results of individual stages, by name.
     extra: dict[str, Any] = msgspec.field(default_factory=dict)
-    # Two nodes without fencing or an arbiter (tie-breaker): no exclusive resource is started (`defence`).
+    # The cluster has two nodes and neither fencing nor an arbiter (tie-breaker), so no exclusive resource is started
+    # (`defence`).
     undefended: bool = False
     # Indexes of the resources that are not started for that reason.
     refused: set[int] = msgspec.field(default_factory=set)
     # (clone, node) pairs where an instance would wait forever (`futility`).
     futile_bans: tuple[tuple[str, str], ...] = ()
-    # The key is (resource ID, "start" or "promote"). See `placement/doubts`.
+    # The starts and promotions that are withheld because the resource's state on another node is in doubt. The key is
+    # (resource ID, "start" or "promote"). See `placement/doubts`.
     holds: Mapping[tuple[str, str], Hold] = msgspec.field(default_factory=dict)
 
     def recheck(self, at: int | None) -> None:
@@ -494,7 +504,7 @@ class Action(msgspec.Struct, eq=False):
     """An action that the scheduler has created. It goes into the transition graph if it is required and runnable."""
 
     id: int
-    task: str
+    task: str  # The name of the operation, such as "start".
     key: str
     rsc: Resource | None
     node: Node | None
@@ -502,13 +512,17 @@ class Action(msgspec.Struct, eq=False):
     settings: OperationSettings | None = None
     meta: dict[str, str] = msgspec.field(default_factory=dict)
     extra: dict[str, str] = msgspec.field(default_factory=dict)  # Parameters that the cluster adds itself.
+    # The relations to the actions that come before this one.
     before: list[Relation] = msgspec.field(default_factory=list)
+    # The relations to the actions that come after this one.
     after: list[Relation] = msgspec.field(default_factory=list)
     related: dict[int, tuple[Relation, ...]] = msgspec.field(
         default_factory=dict
     )  # Maps the ID of a later action to its `before` entries for this action.
     reason: Said | None = None
+    # For a cancellation, the task of the recurring operation that it cancels.
     cancel_task: str | None = None
+    # The number of runnable predecessors, which must reach `required_runnable_before`.
     runnable_before: int = 0
     required_runnable_before: int = 0
     synapse_priority: int = 0
@@ -559,7 +573,7 @@ class Colocation(msgspec.Struct, eq=False):
     primary_role: Role = Role.UNKNOWN
     node_attribute: str = "#uname"
     influence: bool = True
-    explicit: bool = True
+    explicit: bool = True  # False for a colocation that a group, container or bundle implies.
 
     @property
     def mandatory(self) -> bool:
@@ -576,7 +590,7 @@ class Ordering(msgspec.Struct, eq=False):
     then_key: str | None
     then: Action | None
     flags: int
-    constraint: str | None = None
+    constraint: str | None = None  # The ID of the configured constraint, if there is one.
 
 
 class TicketConstraint(msgspec.Struct, eq=False):

@@ -1,4 +1,8 @@
-"""Helpers for the actions in a working set: operation keys, lookup, cluster-level actions and ordering."""
+"""Helpers for the actions in the scheduler's working set (the unpacked CIB): operation keys, lookup, cluster-level
+actions and ordering.
+
+A task is the name of an operation, such as "start". An operation key has the form `<resource>_<task>_<interval>`.
+"""
 
 from __future__ import annotations
 

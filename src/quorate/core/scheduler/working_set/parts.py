@@ -1,4 +1,6 @@
-"""Queries about a resource's members and nodes, and `METHODS`, the dispatch table for the resource variants."""
+"""The scheduler's queries about a resource's members and nodes, and `METHODS`, the dispatch table for the resource
+variants (primitive, group, clone and bundle).
+"""
 
 from __future__ import annotations
 

@@ -35,7 +35,8 @@ DONE_TASK = {
     "stop": "stopped",
     "promote": "promoted",
     "demote": "demoted",
-}  # The pseudo-action that marks that all members of a collective have completed the task.
+# For each task, the pseudo-action that marks that all members of a group, clone or bundle have completed it.
+}
 
 
 class NodeKind(enum.Enum):
@@ -96,15 +97,16 @@ class MultipleActive(enum.Enum):
 PSEUDO: Final = 1
 RUNNABLE: Final = 2
 OPTIONAL: Final = 4
-ALWAYS_IN_GRAPH: Final = 8
+ALWAYS_IN_GRAPH: Final = 8  # It goes into the graph even if it is optional.
 MIGRATABLE: Final = 0x10
-MIGRATION_ABORT: Final = 0x20
-MIN_RUNNABLE: Final = 0x40
-ON_DC: Final = 0x100
-RESCHEDULE: Final = 0x200
-ADDED: Final = 0x1000
+MIGRATION_ABORT: Final = 0x20  # The stop on the source of a completed migration. It implies no start.
+MIN_RUNNABLE: Final = 0x40  # It is runnable only if enough of its predecessors are.
+ON_DC: Final = 0x100  # The DC executes it, so its node need not be online.
+RESCHEDULE: Final = 0x200  # A recurring operation that must be scheduled again.
+ADDED: Final = 0x1000  # It has been added to the graph.
 
-# relations between two actions
+# Flags of an ordering between a `first` and a `then` action. "X implies Y" means that Y is required if X is. "Graphed"
+# means that Y is only added to the graph.
 ORDERED: Final = 1
 FIRST_IMPLIES_THEN: Final = 2
 THEN_IMPLIES_FIRST: Final = 4
@@ -118,8 +120,8 @@ ASYMMETRIC: Final = 0x200
 IF_ON_SAME_NODE: Final = 0x400
 IF_ON_SAME_NODE_OR_TARGET: Final = 0x800
 IF_REQUIRED_ON_SAME_NODE: Final = 0x1000
-GUEST_ALLOWED: Final = 0x2000
-INTERMEDIATE_STOP: Final = 0x4000
+GUEST_ALLOWED: Final = 0x2000  # An action inside a guest may be ordered before the guest's container.
+INTERMEDIATE_STOP: Final = 0x4000  # `first` is the stop of a restart, and is required if `then` is.
 UNMIGRATABLE_THEN_BLOCKS: Final = 0x8000
 MIN_RUNNABLE_FIRST: Final = 0x10000
 THEN_CANCELS_FIRST: Final = 0x20000

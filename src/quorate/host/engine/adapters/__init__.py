@@ -1,4 +1,6 @@
-"""Packet transports for the engine: one adapter per kind of heartbeat link, all with the interface `Link`."""
+"""Packet transports for the engine (the membership and messaging process): one adapter per kind of heartbeat link, all
+with the interface `Link`.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +29,7 @@ class Link(Protocol):
     name: str
     number: int
     kind: str
-    dropped: int
+    dropped: int  # the number of outgoing packets that were dropped locally
 
     def open(self) -> None:
         """Open the link. Raises LinkError."""
@@ -52,10 +54,10 @@ class Link(Protocol):
         """
 
     def adopt(self, following: Link) -> bool:
-        """Take on the settings of `following`, an unopened link that was built from the new settings.
+        """Take on the settings of `new_link`, an unopened link that was built from the new settings.
 
         Return False if the new link needs its own socket. What was valid under the old settings stays valid until
-        `settle` is called.
+        `finish_reconfiguration` is called.
         """
 
     def settle(self) -> None:

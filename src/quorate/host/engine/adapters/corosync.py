@@ -1,5 +1,5 @@
 """ctypes bindings for Corosync's client libraries: closed process groups (CPG), quorum, and the configuration map
-(cmap).
+(cmap). The engine (quorate's membership and messaging process) uses them when it runs on top of Corosync.
 
 No compiler or headers are needed. The declarations follow the manual pages (cpg_overview(3), quorum_overview(3),
 cmap_overview(3)). Nothing blocks while Corosync is alive: each handle provides a descriptor to poll, and `dispatch`
@@ -86,7 +86,7 @@ class _QuorumModel(ctypes.Structure):
 
 
 def load(name: str) -> Any:
-    """Load a library of Corosync. Raises CorosyncAbsent."""
+    """Load a library of Corosync. Raises CorosyncNotInstalled."""
     try:
         return ctypes.CDLL(name)
     except OSError:

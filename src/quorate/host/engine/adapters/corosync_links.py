@@ -1,7 +1,8 @@
-"""Reads the state of Corosync's links from its statistics, both as change reports for the manager and as a full status.
+"""Reads the state of Corosync's links from its statistics, both as change reports for the manager daemon and as a full
+status. The engine (quorate's membership and messaging process) uses this when it runs on top of Corosync.
 
-Corosync cannot tell which end of a silent link is at fault. This node's own NICs are therefore checked too, as
-quorate's own engine does.
+Corosync cannot tell which end of a silent link is at fault. This node's own NICs are therefore checked too, as with
+quorate's own heartbeat protocol.
 """
 
 from __future__ import annotations
@@ -37,6 +38,7 @@ class LinkWatch:
         self._links = [(link.number, link) for link in node_settings.links if isinstance(link, settings.UdpLink)]
         self._peers = [node for node in node_settings.nodes if node.name != node_settings.node]
         self._map: MapHandle | None = None
+        # whether a link was up at the last poll, by (peer ID, link number)
         self._up: dict[tuple[int, int], bool] = {}
         self._carriers = Carriers(_LocalEnd(link.name, link.addresses[node_settings.node]) for _, link in self._links)
         self._reported_at: dict[str, int] = {}  # when a NIC fault was last reported, by link

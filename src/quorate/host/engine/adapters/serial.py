@@ -1,5 +1,5 @@
-"""A heartbeat link over a serial line between two nodes: termios setup, COBS framing, and paced sending with
-priorities.
+"""A heartbeat link over a serial line between two nodes, for the engine (the membership and messaging process): termios
+setup, COBS framing, and paced sending with priorities.
 
 The kernel's buffer holds 4 KiB, which takes a third of a second at 115,200 baud, so a heartbeat queued behind it would
 be late. Packets therefore wait here, the most urgent first, and only about 25 ms of data is handed to the kernel in

@@ -1,4 +1,5 @@
-"""A heartbeat link over IP multicast or broadcast, where one datagram reaches all nodes.
+"""A heartbeat link over IP multicast or broadcast, where one datagram reaches all nodes. The engine (the membership and
+messaging process) uses it.
 
 The link uses two sockets behind one epoll descriptor. The first is bound to this node's address. It sends everything,
 so that the source address identifies the node, and it receives unicast. The second is bound to the group or broadcast
@@ -163,7 +164,7 @@ class SharedLink(UdpLink):
                 f"{location} is in use by another program (see `ss -ulpn`); stop it or choose another port for the link"
             )
         if error.errno in (errno.EADDRNOTAVAIL, errno.ENODEV) and self.kind == "broadcast":
-            return f"{location}: {self._target} is no broadcast address here (see `ip address`); correct `broadcast`"
+            return f"{location}: {self._target} is not a broadcast address here (see `ip address`); correct `broadcast`"
         if error.errno in (errno.EADDRNOTAVAIL, errno.ENODEV):
             return f"{location}: no interface has this address (see `ip address`); correct `addresses`"
         return f"{location} cannot be opened: {error.strerror}"

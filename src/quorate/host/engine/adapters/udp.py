@@ -1,4 +1,5 @@
-"""A heartbeat link over UDP unicast, with one socket bound to this node's address and port.
+"""A heartbeat link over UDP unicast for the engine (the membership and messaging process), with one socket bound to
+this node's address and port.
 
 If the address disappears later, the socket stays valid: sends fail until it returns, and nothing is received. The
 socket is therefore kept, and each failed send is reported as a fault of the link.
@@ -116,7 +117,8 @@ class UdpLink:
         except OSError as error:  # the kernel has no IPv6, for example
             raise LinkError(self._format_open_error(error), error) from None
         try:
-            listening.share(sock)  # share the port with the supervisor's guard socket
+            # share the port with the socket that the supervisor (the node's parent process) keeps bound to it
+            listening.share(sock)
             sock.bind((self._own, self._port))
             if listening.is_divided(sock):
                 raise OSError(errno.EADDRINUSE, os.strerror(errno.EADDRINUSE))
@@ -151,7 +153,9 @@ class UdpLink:
         return self._own if self._peers else ""
 
     def sender_at(self, address: str) -> int | None:
-        """Return the peer that has this address. Until `settle` is called, previous addresses count too."""
+        """Return the peer that has this address. Until `finish_reconfiguration` is called, previous addresses count
+        too.
+        """
         peer = self._senders.get(address)
         return (
             peer if peer is not None else next((former for former in self._ways if self.is_from(former, address)), None)
@@ -199,7 +203,7 @@ class UdpLink:
         return cause
 
     def _parts_of(self, datagrams: Sequence[bytes]) -> list[tuple[bytes, int]]:
-        """Split the datagrams into the (data, size) pairs that `_send_part` sends in one call each."""
+        """Group the datagrams into the (data, size) pairs that `_send_part` sends in one call each."""
         return join_runs(datagrams) if self._sends_runs else [(datagram, 0) for datagram in datagrams]
 
     def _send_part(self, sock: socket.socket, data: bytes, size: int, destination: tuple[str, int]) -> None:
@@ -243,6 +247,7 @@ class OtherPortLimiter:
         self._count = 0
 
     def may_send(self, port: int) -> bool:
+        """Count a datagram from this source port, and return whether it is within the limit."""
         if port == self._port:
             return True
         second = clock.now() // SECOND

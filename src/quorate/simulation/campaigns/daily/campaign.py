@@ -1,5 +1,8 @@
 """`quorate simulate --daily`: the table of all daily scenarios, and the command that runs many seeds and reports their
 violations.
+
+Each seed is one `Day`: a simulated cluster on which an administrator's routine work (the scenarios) is done while
+invariants are checked. A mutant (`Bug`) is a bug that is patched in on purpose, to prove that the checks catch it.
 """
 
 from __future__ import annotations
@@ -104,7 +107,7 @@ def report_violation(outcome: DayOutcome, lines: int, replay_flags: str) -> None
 
 
 def main(arguments: Sequence[str], shell: Shell, bugs: Mapping[str, Bug]) -> int:
-    description = "An administrator's daily work in virtual time: commands, maintenance, upgrades and small troubles, drawn from seeds."
+    description = "An administrator's daily work in virtual time: commands, maintenance, upgrades and small faults, drawn from seeds."
     options, kinds = parse_options(arguments, "--daily", description, SCENARIOS, bugs)
     seeds = range(options.first, options.first + options.seeds)
     if options.mutants:

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from quorate.simulation.cluster import SimulatedCluster
 
 SETTLED_NS = 5 * SECOND  # The cluster has noticed a fault after this long.
-LOOP_NS = 30 * SECOND
+LOOP_NS = 30 * SECOND  # LOOP_TRANSITIONS transitions within this time count as an endless loop.
 RACE_NS = 8 * SECOND
 FENCING_NS = 5 * SECOND  # Longer than a fence device takes.
 LOOP_TRANSITIONS = 40
@@ -224,8 +224,8 @@ class FencingChecker(Observer):
 class StopChecker(Observer):
     """Checks that no service is stopped by a non-disruptive scenario.
 
-    Examples are a restart of the cluster's own processes, an upgrade, or adding a resource that never runs. `expected`
-    is the name of the scenario while the check is active.
+    Examples are a restart of the cluster's own processes, an upgrade, or adding a resource that never runs.
+    `active_scenario` is the name of the scenario while the check is active.
     """
 
     def __init__(self) -> None:

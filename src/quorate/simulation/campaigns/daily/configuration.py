@@ -171,6 +171,7 @@ def bundle(rng: random.Random) -> Piece:
     return Piece(id="box", xml=f'<bundle id="box">{runtime}<network {network}/>{meta}{inside}</bundle>')
 
 
+# The values to draw from for no-quorum-policy and stonith-enabled. The odd spellings are intentional.
 POLICIES = ("stop", "stop", "stop", "freeze", "Freeze", "demote", "STOP")
 FENCING = ("true", "true", "true", "yes", "TRUE", "ture", "1")
 
@@ -210,7 +211,7 @@ def document(
 
 
 def draw(names: Sequence[str], rng: random.Random, needed: Sequence[str] = (), has_remote: bool = False) -> bytes:
-    """Draw the configuration for a seed. `needed` names pieces that must be included."""
+    """Draw the configuration for a seed. `required_names` names pieces that must be included."""
     sampled = rng.sample(PIECES, rng.choice((2, 2, 3)))
     required = [make for make in PIECES if make.__name__ in needed and make not in sampled]
     pieces = [make(names, rng) for make in [*required, *sampled][:3]]

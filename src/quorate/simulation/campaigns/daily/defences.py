@@ -1,7 +1,8 @@
 """Daily-campaign scenarios about split-brain protection: a stop that fails, a fence device that fails for a while, and
 no fencing at all.
 
-Each scenario returns a description of what it did, or "" if it could not run.
+A `Day` is one simulated run with its cluster and helpers. Each scenario returns a description of what it did, or "" if
+it could not run.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
-"""A daily-campaign scenario in which a drill (a failover rehearsal) is abandoned by its leader, possibly while
-something else fails.
+"""A daily-campaign scenario in which a drill (a failover rehearsal) is abandoned by the node that leads it, possibly
+while something else fails.
 
-The service must still return to its home node. The scenario writes the same constraint as `quorate drill`
-(`model/cib/detour`), but nothing measures the drill or removes the constraint. In every third drill (a hard one) the
-home node's power is cut, and it boots at once.
+The service must still return to its original ("home") node. The scenario writes the same constraint as `quorate drill`
+(`model/cib/detour`), but nothing measures the drill or removes the constraint. In every third drill (a "hard" one) the
+home node's power is cut, and it boots at once. A `Day` is one simulated run with its cluster and helpers.
 """
 
 from __future__ import annotations
@@ -19,11 +19,12 @@ from .run import Day
 from .scenarios import ACTS as OTHERS
 from .scenarios import DailyScenario, lose_power
 
+# The range of the time on the target node, and the duration of the return phase.
 AWAY_S, BACK_S = (20, 60), 90
 LATE_S = 45  # Time for the cluster to check the wall clock, and for the move itself.
 EARLY_S = 2  # The nodes' wall clocks do not tick over at the same instant.
 HARD_S = 60  # The extra time of a hard drill, in which the home node is fenced and boots.
-MARK = "drill-simulated"
+MARK = "drill-simulated"  # The transient attribute that the home node loses when its power is cut.
 FAULT_NAMES = ("restart-manager", "restart-engine", "power", "service-dies")
 
 

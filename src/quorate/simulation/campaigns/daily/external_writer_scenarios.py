@@ -1,7 +1,8 @@
 """Daily-campaign scenarios in which programs other than the crm shell write to the cluster.
 
 Booth writes tickets, agents write attributes, and other programs or old files write constraints that the shell would
-have spelled differently. Each scenario returns a description of what it did, or "" if it could not run.
+have spelled differently. A `Day` is one simulated run with its cluster and helpers. Each scenario returns a description
+of what it did, or "" if it could not run.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ TICKET = "site-a"
 BAN = "written-by-others"
 FAULT_NAMES = ("restart-manager", "restart-engine", "power", "cut", "standby", "refresh")
 FIRST_MS = 24_000  # Longer than the longest monitor interval plus the monitor itself.
-QUIET_MS, PLANS_MAX = 10_000, 3
+QUIET_MS, PLANS_MAX = 10_000, 3  # How long the scheduler is watched, and how often it may run in that time.
 BOOTH_TRIES = 20  # Booth repeats its command until it succeeds.
 
 

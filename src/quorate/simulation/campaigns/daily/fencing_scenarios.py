@@ -1,7 +1,8 @@
 """Daily-campaign scenarios about what must wait for fencing and what need not. They are drawn only when they are
 requested by name.
 
-Each scenario returns a description of what it did, or "" if it could not run.
+A `Day` is one simulated run with its cluster and helpers. Each scenario returns a description of what it did, or "" if
+it could not run.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
-"""Daily-campaign scenarios in which a node boots before what its agents need is ready, such as a daemon, a mount or a
-name server.
+"""Daily-campaign scenarios in which a node boots before something that its agents need (a daemon, a mount, a name
+server) is ready.
 
-The probes on that node fail or hang. Each scenario returns a description of what it did, or "" if it could not run.
+The probes on that node fail or hang. A `Day` is one simulated run with its cluster and helpers. Each scenario returns a
+description of what it did, or "" if it could not run.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from .run import Day
 from .scenarios import DailyScenario, check_recovers, lose_power
 
 FAILING_OPERATIONS = ("monitor", "stop", "start")
-JOINS_S = 40
+JOINS_S = 40  # Time for a node to boot and join the cluster.
 RECOVERY_S = 170  # Time for a probe, a stop, two more probes with their pauses, a fencing and a start.
 POLL_MS = 200
 

@@ -55,7 +55,7 @@ TRUE = ("true", "on", "yes", "y", "1")
 bug = functools.partial(register, BUGS)
 
 
-@bug("each write makes a new plan, also one that changes nothing", "write-the-same", "database")
+@bug("every CIB write triggers a transition, even one that changes nothing", "write-the-same", "database")
 def every_write_counts() -> list[Any]:
     """Treat every CIB write as a change, so that even a no-op triggers a new transition."""
     original = log._apply_change
@@ -66,7 +66,7 @@ def every_write_counts() -> list[Any]:
     return [mock.patch.object(log, "_apply_change", change)]
 
 
-@bug("an agent that sets an attribute to the value that it has makes a new plan", "writing-agent")
+@bug("setting an attribute to its current value triggers a transition", "writing-agent")
 def same_attribute_counts() -> list[Any]:
     """Treat setting an attribute to its current value as a change."""
     original = log._apply_attribute
@@ -77,7 +77,7 @@ def same_attribute_counts() -> list[Any]:
     ]
 
 
-@bug("of several orders in one call of crm_ticket the last one counts", "booth")
+@bug("only the last of several changes in one crm_ticket call is applied", "booth")
 def last_order_counts() -> list[Any]:
     """Apply only the last of several changes in one call of crm_ticket."""
     original = crm_ticket.parse_update
@@ -95,13 +95,13 @@ def tickets_not_held() -> list[Any]:
     return [mock.patch.object(saving, "hold_tickets", lambda cib, node, boot_id: None)]
 
 
-@bug("a fence device that has N1 in its list does not know n1", "power stop-that-fails", "capitals plain")
+@bug("a fence device with N1 in its host list does not match n1", "power stop-that-fails", "capitals plain")
 def device_minds_letters() -> list[Any]:
     """Make the host lists of fence devices case-sensitive."""
     return [mock.patch.object(devices, "ByNodeName", dict)]
 
 
-@bug("a ban on N1 is about nobody where the node is n1", "ban-in-capitals", "plain")
+@bug("a ban on N1 does not match the node n1", "ban-in-capitals", "plain")
 def ban_minds_letters() -> list[Any]:
     """Make node names in location constraints case-sensitive."""
     original = locations.unpack_single
@@ -113,7 +113,7 @@ def ban_minds_letters() -> list[Any]:
     return [mock.patch.object(locations, "unpack_single", unpack_single)]
 
 
-@bug("a ban with a date that cannot be read holds on every node", "unreadable-ban")
+@bug("a ban with an invalid date applies on every node", "unreadable-ban")
 def unreadable_date_bans() -> list[Any]:
     """Treat a location rule with an invalid date as satisfied."""
     return [
@@ -123,7 +123,7 @@ def unreadable_date_bans() -> list[Any]:
     ]
 
 
-@bug("the DC does not look again when the time of a rule comes", "left-drill", "plain")
+@bug("the DC does not rerun the scheduler when a date rule takes effect", "left-drill", "plain")
 def dates_not_awaited() -> list[Any]:
     """Do not rerun the scheduler when a date rule changes its result."""
     return [
@@ -131,7 +131,7 @@ def dates_not_awaited() -> list[Any]:
     ]
 
 
-@bug("a drill has a way there, and none back", "left-drill", "plain")
+@bug("a drill moves the service but never moves it back", "left-drill", "plain")
 def no_way_back() -> list[Any]:
     """Omit the return from the constraint of a drill (a test failover)."""
     return [
@@ -141,7 +141,7 @@ def no_way_back() -> list[Any]:
     ]
 
 
-@bug("the way there has no end", "left-drill", "plain")
+@bug("the outbound phase of a drill never ends", "left-drill", "plain")
 def drill_without_end() -> list[Any]:
     """Never end the outbound phase of a drill's constraint."""
     return [
@@ -151,7 +151,7 @@ def drill_without_end() -> list[Any]:
     ]
 
 
-@bug("a hard drill has only the way back, so a home that boots at once gets the service", "left-drill", "plain")
+@bug("a hard drill has no outbound phase, so a home node that boots at once keeps the service", "left-drill", "plain")
 def hard_drill_stays() -> list[Any]:
     """Omit the preference for the target from the constraint of a hard drill."""
 
@@ -173,19 +173,19 @@ def update_before_commit() -> list[Any]:
     return [mock.patch.object(Updating, "is_actionable", property(lambda self: self._cluster.situation.rights.write))]
 
 
-@bug("a step of an update counts, from whichever state it was decided", "update", "plain")
+@bug("an update step is accepted even if it was decided from an outdated state", "update", "plain")
 def update_twice_begun() -> list[Any]:
     """Accept an update step even if it was decided from an outdated state."""
     return [mock.patch.object(guard, "is_valid_update_step", lambda cib, operation: True)]
 
 
-@bug("the mark that empties a node goes when the node leaves", "update", "everywhere")
+@bug("the mark that drains a node is cleared when the node leaves", "update", "everywhere")
 def update_mark_dropped() -> list[Any]:
     """Clear the marker that keeps services off a node as soon as the node starts installing."""
     enter = steps.enter_step
 
     def enter_step(run: UpdateRun, step: UpdateStep, wall: int, **changes: Any) -> UpdateRun:
-        return enter(run, step, wall, **changes | ({"emptied": ""} if step is UpdateStep.INSTALLING else {}))
+        return enter(run, step, wall, **changes | ({"drained_node": ""} if step is UpdateStep.INSTALLING else {}))
 
     return [mock.patch.object(steps, "enter_step", enter_step)]
 
@@ -196,7 +196,7 @@ def update_as_member() -> list[Any]:
     return [mock.patch.dict(updater.FIRST_TASKS, {UpdateStep.INSTALLING: updater.Task.INSTALL})]
 
 
-@bug("a node that is late takes services when it comes after all", "bad-update", "everywhere")
+@bug("a node that missed its deadline takes services when it returns", "bad-update", "everywhere")
 def update_late_forgiven() -> list[Any]:
     """Let a node that missed its update deadline take services when it returns."""
     late = steps.stop_as_late
@@ -205,7 +205,7 @@ def update_late_forgiven() -> list[Any]:
     ]
 
 
-@bug("an update does not look at failures of services", "bad-update", "plain")
+@bug("an update ignores service failures", "bad-update", "plain")
 def update_sees_no_failure() -> list[Any]:
     """Hide service failures from the update."""
     return [mock.patch.object(sight, "failures_in", lambda cib: ())]
@@ -221,14 +221,14 @@ def reboot_out_of_turn() -> list[Any]:
     ]
 
 
-@bug("who leaves cleanly counts as empty, whatever runs there", "maintenance-ends-too-early unmanaged-upgrade")
+@bug("a node that leaves cleanly is assumed to run nothing", "maintenance-ends-too-early unmanaged-upgrade")
 def leaver_is_empty() -> list[Any]:
     """Assume that a node that leaves cleanly runs no resources."""
     return [mock.patch.object(log, "possibly_active", lambda cib, node: ())]
 
 
 @bug(
-    "who is reloaded counts as one whose manager was killed: what runs there is shown as stopped until it was looked for",
+    "a reloaded manager is treated as killed, so its resources show as stopped until they are probed",
     "reload",
 )
 def reload_forgets() -> list[Any]:
@@ -236,13 +236,13 @@ def reload_forgets() -> list[Any]:
     return [mock.patch.object(establish, "is_replaced", lambda cib, node: False)]
 
 
-@bug("who is reloaded counts as one that still watches its services", "reload")
+@bug("a reloaded manager is assumed to still run its monitors", "reload")
 def reload_keeps_monitors() -> list[Any]:
     """Assume that a reloaded manager still runs its recurring monitors."""
     return [mock.patch.object(establish, "hand_over", lambda cib, node, active, arrivals: None)]
 
 
-@bug("neither a new plan nor its stops wait until it is known what runs", "restart-manager refresh", "chain")
+@bug("new transitions and their stops do not wait for probes", "restart-manager refresh", "chain")
 def probes_not_awaited() -> list[Any]:
     """Let new transitions and their stops proceed without waiting for probes."""
     return [
@@ -251,20 +251,20 @@ def probes_not_awaited() -> list[Any]:
     ]
 
 
-@bug("a monitor that a stop has ended before it answered is shown as under way", "stop-while-looked-at")
+@bug("a monitor that a stop has cancelled is still shown as pending", "stop-while-looked-at")
 def ended_monitor_stays() -> list[Any]:
     """Keep a monitor as pending after a stop has cancelled it."""
     return [mock.patch.object(status, "drop_pending_monitors", lambda cib, node, resource: None)]
 
 
-@bug("a backup that is brought back tells what runs where", "backup")
+@bug("the status section of a restored backup is accepted", "backup")
 def status_of_the_backup() -> list[Any]:
     """Accept the status section of a restored backup."""
     return [mock.patch.object(guard, "replaces_status", lambda operation: False)]
 
 
 @bug(
-    "with the history of a primitive that of the instances goes, into which it was cloned",
+    "clearing a primitive's history also clears that of the clone instances that it has become",
     "clone-the-running refresh",
     "chain",
 )
@@ -283,45 +283,45 @@ def orphan_without_parameters() -> list[Any]:
     return [mock.patch.object(activity, "with_running_parameters", lambda request, began, seen: request)]
 
 
-@bug("an agent that only fails on a node since its boot has the service running there", "late-daemon", "plain")
+@bug("a service counts as running on a node where its agent has only failed since boot", "late-daemon", "plain")
 def failed_probe_condemns() -> list[Any]:
     """Treat a resource as active on a node where its probe has only failed since boot."""
     return [mock.patch.object(unseen, "marks_of", lambda cib, entry, counts_probes: {})]
 
 
-@bug("what may run where its agent only fails is waited for without an end", "never-ready", "plain")
+@bug("the cluster waits forever for an agent whose probes keep failing", "never-ready", "plain")
 def waits_for_the_agent() -> list[Any]:
     """Wait forever for an agent whose probes keep failing."""
     return [mock.patch.object(pipeline, "fence_for_unseen_resources", lambda ws: None)]
 
 
-@bug("a service is started although another node is in doubt about it", "started-at-boot", "plain")
+@bug("a service is started while its state on another node is unknown", "started-at-boot", "plain")
 def starts_despite_doubt() -> list[Any]:
     """Start a resource while its state on another node is unknown."""
     return [mock.patch.object(doubts, "tightened_holds", lambda ws, graph: {})]
 
 
 @bug(
-    "a node stays in doubt about a service for ever, as long as the service runs elsewhere", "started-at-boot", "plain"
+    "a service's unknown state on a node is never resolved while it runs elsewhere", "started-at-boot", "plain"
 )
 def doubt_never_ends() -> list[Any]:
     """Never resolve a resource's unknown state on a node while it runs elsewhere."""
     return [mock.patch.object(doubts, "REPROBES_BEFORE_FENCING", 1_000)]
 
 
-@bug("each start needs the right to take over, whatever its resource requires", "unfenced-loss", "plain")
+@bug("every start needs the permission to fail over, whatever its resource requires", "unfenced-loss", "plain")
 def requires_ignored() -> list[Any]:
     """Ignore `requires`, so that every start needs the full permission to fail over."""
     return [mock.patch.object(graph, "relaxed_start_requirement", lambda ws, rsc, task: "")]
 
 
-@bug("a promotion that is under way counts as done for who computes anew", "turmoil-while-promoting", "database")
+@bug("a promotion in flight counts as complete when a new transition is computed", "turmoil-while-promoting", "database")
 def promotion_is_done() -> list[Any]:
     """Treat a promotion in flight as complete when a new transition is computed."""
     return [mock.patch.object(in_flight, "lasting_activations", lambda ws: frozenset())]
 
 
-@bug("what follows a promotion is told without saying who was promoted", "turmoil-while-promoting", "database")
+@bug("notifications after a promotion do not say which instance was promoted", "turmoil-while-promoting", "database")
 def notifications_say_nothing() -> list[Any]:
     """Omit the promotion details from clone notifications."""
     original = asking.action_request
@@ -334,14 +334,14 @@ def notifications_say_nothing() -> list[Any]:
     return [mock.patch.object(asking, "action_request", action_request)]
 
 
-@bug("what a former DC did not tell is told by nobody", "turmoil-while-promoting", "database")
+@bug("notifications that a previous DC did not send are dropped", "turmoil-while-promoting", "database")
 def nobody_tells_it() -> list[Any]:
     """Drop the notifications that a previous DC did not send."""
     return [mock.patch.object(firing, "overdue_notifications", lambda *args: iter(()))]
 
 
 @bug(
-    "the controller reads for itself whether there is fencing: a word that it does not know is no", "power cut misspell"
+    "the controller parses stonith-enabled itself, and treats an invalid value as false", "power cut misspell"
 )
 def option_read_twice() -> list[Any]:
     """Parse stonith-enabled separately in the controller, treating an invalid value as false."""
@@ -355,14 +355,14 @@ def option_read_twice() -> list[Any]:
     return [mock.patch.object(Controller, "options", options)]
 
 
-@bug("a group is stopped without those of its members that have a word of their own", "stop-group", "web")
+@bug("a group is stopped without those of its members that have their own target-role", "stop-group", "web")
 def members_left_out() -> list[Any]:
     """Stop a group without those members that have their own target-role."""
     return [mock.patch.object(parameters, "_targets", lambda element, name, kind, verb: [(element, "")])]
 
 
 @bug(
-    "cleanup forgets the failure, and the monitor that goes on failing tells it again",
+    "cleanup clears the failure, and the monitor that keeps failing reports it again",
     "blocked-until-cleanup",
     "blocking",
 )
@@ -371,7 +371,7 @@ def cleanup_leaves_it_failing() -> list[Any]:
     return [mock.patch.object(resource_changes, "_failing_resources", lambda *args: [])]
 
 
-@bug("an agent that cannot take over parameters is asked to, and its refusal counts as done", "set-parameter")
+@bug("an agent that cannot reload is asked to, and its refusal counts as success", "set-parameter")
 def reload_of_what_cannot() -> list[Any]:
     """Reload an agent that does not support it, and treat its refusal as success."""
     facts, outcome = results.read_facts, results.exit_outcome
@@ -390,7 +390,7 @@ def reload_of_what_cannot() -> list[Any]:
 
 
 @bug(
-    "the cluster looks again in the second before a failure expires, and then not for a quarter of an hour",
+    "the cluster rechecks in the second before a failure expires, and then not for a quarter of an hour",
     "fails-everywhere",
     "strict",
 )
@@ -400,13 +400,13 @@ def looks_too_early() -> list[Any]:
     return [mock.patch.object(WorkingSet, "recheck", lambda self, at: original(self, None if at is None else at - 1))]
 
 
-@bug("a new plan waits for everything that is under way", "recovery", "slow plain")
+@bug("a new transition waits for all actions in flight", "recovery", "slow plain")
 def waits_for_the_slow() -> list[Any]:
     """Make a new transition wait for all actions in flight."""
     return [mock.patch.object(Controller, "_wait_for_in_flight", lambda self, transition, now: transition.is_blocked)]
 
 
-@bug("what fails again and again is tried at full speed", "endless")
+@bug("an action that keeps failing is retried without backoff", "endless")
 def no_pause() -> list[Any]:
     """Retry failing actions without backoff."""
     return [mock.patch.object(Backoff, "paused_until", lambda self, action, now: 0)]
@@ -419,20 +419,20 @@ def engine_not_awaited() -> list[Any]:
 
 
 @bug(
-    "what is ordered behind a lost node's services is stopped while its fencing is held back", "restart-engine", "chain"
+    "resources ordered after a lost node's services are stopped while its fencing is held back", "restart-engine", "chain"
 )
 def stops_before_fencing() -> list[Any]:
     """Stop the resources that are ordered after a lost node's resources while its fencing is still held back."""
     return [mock.patch.object(Absence, "_spared_nodes", lambda self, situation, now, state: frozenset())]
 
 
-@bug("of two nodes that lose each other neither gives the other a head start", "cut")
+@bug("two nodes that lose contact fence each other without a fencing delay", "cut")
 def no_head_start() -> list[Any]:
     """Remove the fencing delay that decides a fence race between two nodes."""
     return [mock.patch.object(race, "fencing_delay_ms", lambda *facts, **named: 0)]
 
 
-@bug("the serving node waits for its next turn after one refused order", "refused-fencing", "plain")
+@bug("the active node waits for its next fencing turn after one refused attempt", "refused-fencing", "plain")
 def no_retry_in_turn() -> list[Any]:
     """Make the active node wait for its next fencing turn after one refused attempt."""
     original = Turns.wait_ns
@@ -441,7 +441,7 @@ def no_retry_in_turn() -> list[Any]:
     ]
 
 
-@bug("what has failed is tried as if for the first time", "stubborn")
+@bug("the backoff is reset after every failure", "stubborn")
 def each_failure_is_new() -> list[Any]:
     """Reset the backoff after every failure."""
     original = Controller._update_backoff
@@ -454,19 +454,19 @@ def each_failure_is_new() -> list[Any]:
     return [mock.patch.object(Controller, "_update_backoff", count)]
 
 
-@bug("without any defence all is started that can be", "without-defence")
+@bug("resources are started without any protection against split brain", "without-defence")
 def undefended_all_the_same() -> list[Any]:
     """Start resources although the cluster has no protection against split brain."""
     return [mock.patch.object(pipeline, "mark_refused", lambda ws: None)]
 
 
-@bug("what restarts where it was waits for every fencing", "dies-meanwhile", "plain")
+@bug("a restart on the same node waits for every pending fencing", "dies-meanwhile", "plain")
 def restarts_wait_for_fencing() -> list[Any]:
     """Make a restart on the same node wait for every pending fencing."""
     return [mock.patch.object(fencing, "is_free_of_fencing", lambda ws, rsc, task, node: False)]
 
 
-@bug("the word of a fence device counts that ends nobody", "feigned-fencing", "plain")
+@bug("a fence device is trusted although it does not stop the node", "feigned-fencing", "plain")
 def feigned_fencing_counts() -> list[Any]:
     """Trust a fence device that reports success without stopping the node."""
     return [mock.patch.object(plan, "is_proof", lambda devices, cib, node: True)]
@@ -487,7 +487,7 @@ def remote_needs_no_fencing() -> list[Any]:
 
 
 @bug(
-    "of two nodes that lose each other, what runs on a remote node or in a guest counts for none",
+    "resources on remote and guest nodes are ignored in a two-node fence race",
     "remote-decides",
     "remote plain",
 )
@@ -496,7 +496,7 @@ def guests_do_not_count() -> list[Any]:
     return [mock.patch.object(last_owners, "remote_names", lambda cib: ())]
 
 
-@bug("when quorate remote was started again, nobody looks what runs there", "remote-restart-and-death", "remote")
+@bug("a remote node is not probed after quorate remote has restarted", "remote-restart-and-death", "remote")
 def remote_not_looked_into() -> list[Any]:
     """Do not probe a remote node after `quorate remote` has restarted on it."""
     return [mock.patch.object(RemoteHosts, "_on_restart", lambda self, remote, here, now: remote.open.clear())]
@@ -508,13 +508,13 @@ def remote_decides_privacy() -> list[Any]:
     return [mock.patch.object(private, "_is_remote", lambda cib, state, node: False)]
 
 
-@bug("nobody calls a remote node that was rebooted", "remote-reboot", "remote")
+@bug("a remote node that was rebooted is never reconnected", "remote-reboot", "remote")
 def remote_not_called() -> list[Any]:
     """Never reconnect to a remote node that was rebooted."""
     return [mock.patch.object(OfflineRemotePoller, "_poll", lambda self, now, cib: [])]
 
 
-@bug("a container whose daemon is silent counts as stopped, and nobody stops it", "bundle-container-hangs")
+@bug("a container whose daemon does not answer counts as stopped without being stopped", "bundle-container-hangs")
 def container_not_stopped() -> list[Any]:
     """Turn the stop of a failed container into a pseudo-action, so that it never runs."""
     original = graph._Builder.render

@@ -1,4 +1,5 @@
-"""Daily-campaign scenarios for a remote node. Only days whose cluster has one draw them.
+"""Daily-campaign scenarios for a remote node. They are drawn only if the cluster of the `Day` (one simulated run) has
+one.
 
 Each scenario returns a description of what it did, or "" if it could not run.
 """
@@ -20,9 +21,9 @@ from . import scenarios
 from .run import Day
 from .scenarios import DailyScenario, act, check_recovers, harmless
 
-REMOTE: set[str] = set()  # The names of these scenarios.
+REMOTE: set[str] = set()
 NOTICED_S = 40  # Time for the loss of the connection, the next monitor, a stop and a start.
-LEAVES_S = 30  # Time to stop its services.
+LEAVES_S = 30  # Time for the remote node to stop its services.
 RACE_S = 30  # By then one of two partitioned nodes has been fenced.
 RECONNECT_S = 40  # Time for its daemon to start, and for the cluster to call it and start the connection.
 
@@ -249,7 +250,7 @@ def _check_reconnects(day: Day, remote_node: SimulatedRemote, context: str) -> N
 
 
 def restore(day: Day) -> None:
-    """Plug in and boot the remote nodes, then call `scenarios.restore`."""
+    """Plug in and boot the remote nodes, then undo the temporary changes of the other scenarios."""
     for remote_node in day.cluster.remotes.values():
         remote_node.is_plugged = True
         remote_node.boot()

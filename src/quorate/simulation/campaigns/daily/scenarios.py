@@ -1,7 +1,8 @@
 """The basic scenarios of the daily campaign: an administrator's commands in typical combinations, and small faults.
 
-A scenario takes the `Day` and returns a description of what it did, or "" if it could not run. The name of its
-function, with hyphens, is its name in `--acts`.
+A scenario takes the `Day` (one simulated run, with its cluster and helpers) and returns a description of what it did,
+or "" if it could not run. The name of its function, with hyphens, is its name in `--acts`. Resource names such as
+"mail" and "big" are those of the random configurations in `configuration`.
 """
 
 from __future__ import annotations

@@ -24,10 +24,11 @@ if TYPE_CHECKING:
 POLL_NS = 5 * SECOND
 PLANNED_NS = 2 * POLL_NS  # The execution of a transition starts well within this time.
 LONG_NS = 60 * SECOND  # Longer than the slowest start.
+# The keys of `quorate explain --json` that give a reason.
 CAUSES = ("not_running", "blocked", "awaited", "failures")
 
 Explain = Callable[[str], str]
-"""What `quorate explain RESOURCE --json` says; "" where nobody can be asked."""
+"""Returns the output of `quorate explain RESOURCE --json`, or "" if no node can be asked."""
 
 
 class UnexplainedOutageChecker:

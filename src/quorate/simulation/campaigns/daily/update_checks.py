@@ -1,6 +1,8 @@
 """The invariants of a rolling update (`quorate update`), checked against the ground truth of the simulated machines.
 
-The same class also supplies the durations and results of the simulated updaters' tasks.
+The same class also supplies the durations and results of the tasks of the simulated updaters (the per-node processes
+that install packages). An *order* is the instruction that one step of an update gives to the nodes, and a `Day` is one
+simulated run.
 """
 
 from __future__ import annotations

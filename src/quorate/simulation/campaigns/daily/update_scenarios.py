@@ -31,6 +31,7 @@ POLL_NS = 100 * MILLISECOND
 TIMEOUT_S, WATCH_S = 150, 25  # A start may take most of a minute, and a monitor runs within 20 s.
 SLOW_DISK_NS = (500 * MILLISECOND, 900 * MILLISECOND)
 RUN_NS = 1800 * SECOND
+# The steps in which a fault may be injected.
 STEPS = (UpdateStep.FETCHING, UpdateStep.WAITING, *PER_NODE_STEPS, UpdateStep.FINISHING)
 FAULT_NAMES = ("restart-manager", "restart-engine", "power", "service-dies")
 

@@ -1,1 +1,3 @@
-"""The campaign for membership and ordered messaging: simulated engines without managers."""
+"""The simulation campaign for membership and ordered messaging. It runs only the engines (the layer that replaces
+Corosync), with stubs in place of the resource managers.
+"""

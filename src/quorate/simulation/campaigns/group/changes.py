@@ -1,10 +1,11 @@
-"""Simulate changes of the cluster settings (nodes, links, token timeout) under running engines, in virtual time.
+"""Simulate changes of the cluster settings (nodes, links, token timeout) under running engines (the membership and
+messaging layer), in virtual time.
 
 One seed is one run with a few changes in sequence. Each node receives a change after its own delay of up to several
-seconds, so the order varies. The links lose packets, and all managers keep submitting messages.
+seconds, so the order varies. The links lose packets, and the stub managers on all engines keep submitting messages.
 
-In addition to the checks of `group_checkers`, a node that is in both the old and the new settings must be in every
-view, and must not lose a submission.
+In addition to the checks of the module `checkers`, a node that is in both the old and the new settings must be in every
+view (agreed membership), and must not lose a submission.
 """
 
 from __future__ import annotations
@@ -248,7 +249,7 @@ def _check_staying_node(number: int, events: list[group.EngineEvent], staying: t
     for event in events:
         if isinstance(event, group.ViewChanged) and not set(staying) <= set(event.view.members):
             raise Violation(
-                f"node {number}: view {event.view.id} of {event.view.members} lacks some of {staying}, who stay"
+                f"node {number}: view {event.view.id} of {event.view.members} lacks some of {staying}, which stay"
             )
         if isinstance(event, group.SubmissionLost):
             raise Violation(f"node {number}: a submission is lost: {event.cause}")

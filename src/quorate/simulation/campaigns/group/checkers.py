@@ -1,6 +1,7 @@
-"""Check the invariants of the group layer from outside, from the managers' traffic and the true state of the network.
+"""Check the invariants of the simulated group layer (membership and ordered messaging) from outside.
 
-A view is an agreed membership. Times are measured in token timeouts ("tokens").
+The checker sees the traffic of the managers (the layer's clients) and the true network. A view is an agreed membership.
+Times are measured in token timeouts ("tokens").
 
 Checked at each event:
 - View ids grow, and one id always has the same content.
@@ -45,11 +46,12 @@ class _Run(msgspec.Struct):
     """One run of one manager."""
 
     number: int
+    # The submissions without an outcome, by token.
     pending: dict[int, bytes] = msgspec.field(default_factory=dict)
     view: group.View | None = None
     position: int | None = None  # index in the view's order; None: it joined at a point that is not known yet
     early: list[str] = msgspec.field(default_factory=list)  # the entries seen while `position` is None
-    seen: set[bytes] = msgspec.field(default_factory=set)  # used for membership tests only
+    seen: set[bytes] = msgspec.field(default_factory=set)  # Never iterated, so its order does not matter.
     last: dict[int, tuple[int, int]] = msgspec.field(default_factory=dict)  # sender -> (run, token)
     has_left: bool = False
     room: int | None = None

@@ -1,10 +1,11 @@
 """Simulate the group layer (membership and ordered messaging) in virtual time, with a stub manager on each engine.
 
-`EngineNode` drives one `HeartbeatEngine` as the host's driver does, with header, gatekeeper and codec. Only the
-cryptographic seal is left out, and an address is a network name plus a node number. The node passes the engine's events
-to a listener: a `StubManager` here, a real manager in other simulations.
+`EngineNode` drives one `HeartbeatEngine` as the host's driver does, with the header, the codec and the `Gatekeeper`
+(replay protection and admission of peers). Only the encryption is left out, and an address is a network name plus a
+node number. The node passes the engine's events to a listener: a `StubManager` here, a real manager in other
+simulations.
 
-`GroupCluster` puts N such nodes on one network. The module `group_run` runs a seed on it.
+`GroupCluster` puts N such nodes on one network, on which the campaign runs a seed.
 """
 
 from __future__ import annotations
@@ -70,7 +71,7 @@ def engine_configuration(
     """Build the engine configuration of `node` in a cluster of the nodes 1..`nodes`.
 
     A link whose name begins with "serial" is a slow line. On a link whose name begins with "multicast", a datagram
-    reaches all nodes. `shared` overrides further cluster-wide settings.
+    reaches all nodes. `shared_settings` overrides further cluster-wide settings.
     """
     ids = range(1, nodes + 1)
     members = tuple(ConfiguredNode(name=f"node{n}", id=n) for n in ids)
@@ -138,7 +139,7 @@ class EngineNode:
         self._sequences: dict[int, int] = {}  # by link number
         self._update_routes(configuration, {})
         self._gatekeeper = Gatekeeper(())
-        # per peer: the latest life (start count) that this engine has heard from
+        # For each peer: the highest start count ("life") of its computer that this engine has received a packet from.
         self._lives: dict[int, int] = {}
         network.attach(self.id, self._on_datagram)
 
@@ -147,7 +148,7 @@ class EngineNode:
     ) -> None:
         """Record the networks that reach each peer on each link, just as the host's driver opens its sockets.
 
-        The routes in `former` are kept.
+        The routes in `kept_routes` are kept.
         """
         self._routed_configuration = configuration
         self._links = {link.name: link for link in configuration.links}
@@ -415,7 +416,7 @@ class GroupCluster:
         }
         self.managers = {n: StubManager(node, self.checker) for n, node in self.nodes.items()}
 
-    _diverged_at = -1
+    _diverged_at = -1  # The checker's event count at the last failed convergence check, or -1.
 
     def start(self, *nodes: int) -> None:
         for node in nodes or tuple(self.nodes):

@@ -1,9 +1,10 @@
-"""Simulate one seed with paths that have a small MTU and silently drop large datagrams, while the managers send large
-messages.
+"""Simulate one seed of the group layer (membership and ordered messaging) with network paths that have a small MTU and
+silently drop large datagrams, while the nodes' managers send large messages.
 
 The seed determines the paths (one direction or both, one link or all), their MTU, and whether the fault is there from
-the start or appears in the middle of a message. The run checks that no node leaves the view, every message is
-delivered, exactly the broken paths are reported, and all paths get full-size packets again after they have healed.
+the start or appears in the middle of a message. The run checks that no node leaves the view (the agreed membership),
+every message is delivered, exactly the broken paths are reported, and all paths get full-size packets again after they
+have healed.
 """
 
 from __future__ import annotations
@@ -117,6 +118,7 @@ def _run(cluster: GroupCluster, rng: random.Random) -> None:
 
 
 def _limited_paths(cluster: GroupCluster) -> set[Path]:
+    """Return the paths on which an engine still limits the datagram size."""
     return {
         (link, number, peer)
         for number, node in cluster.nodes.items()

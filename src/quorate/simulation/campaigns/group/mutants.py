@@ -1,8 +1,12 @@
-"""Mutants (deliberate bugs) of the group layer, which show that its checkers detect real errors.
+"""Mutants (deliberate bugs) of the group layer (membership and ordered messaging), which show that its checkers detect
+real errors.
 
 A mutant replaces a function of the core for the duration of a `with` block, so the core needs no hooks for it. The
 private functions below are the replacements, and `MUTANTS` describes the bug of each. `quorate simulate --mutants`
 lists that registry, and the test applies its entries one by one.
+
+A view is an agreed membership, and a round is one attempt to agree on the next view. The cut is the last message of the
+old view that members deliver before they install the next one. The sequencer is the member that numbers the messages.
 """
 
 from __future__ import annotations
@@ -296,11 +300,11 @@ _MERGES = ("partition", "heal", "loss", "flood", "crash")
 
 MUTANTS: tuple[GroupMutant, ...] = (
     GroupMutant(
-        "no-freeze", "a member goes on delivering after it has told its state", OrderedDelivery, "freeze", _no_freeze
+        "no-freeze", "a member keeps delivering after it has reported its state", OrderedDelivery, "freeze", _no_freeze
     ),
     GroupMutant(
         "no-fill",
-        "a view is begun without the messages up to the cut",
+        "a view is installed without the messages up to the cut",
         OrderedDelivery,
         "prepare",
         _no_fill(OrderedDelivery.prepare),
@@ -333,23 +337,23 @@ MUTANTS: tuple[GroupMutant, ...] = (
     ),
     GroupMutant(
         "stale-install",
-        "a view of a round not promised is installed",
+        "a view is installed from a round that was not promised",
         ViewChanges,
         "on_install",
         _install_any_round,
         kinds=_UPHEAVAL,
     ),
-    GroupMutant("lowest-cut", "the cut is what all have, not what any has", conclusion, "cut_of", _cut_is_lowest),
+    GroupMutant("lowest-cut", "the cut is the lowest received number, not the highest", conclusion, "cut_of", _cut_is_lowest),
     GroupMutant("over-gaps", "a gap in the order is skipped", OrderLog, "add", _deliver_over_gaps),
     GroupMutant(
         "fastest-stable",
-        "the fastest member's acknowledgement counts as all",
+        "the fastest member's acknowledgement counts for all members",
         Sequencer,
         "acknowledge",
         _stable_by_fastest,
     ),
     GroupMutant(
-        "stream-order", "a sender's blocks are numbered as they come", Sequencer, "submit", _unordered_submissions
+        "stream-order", "a sender's blocks are numbered in arrival order", Sequencer, "submit", _unordered_submissions
     ),
     GroupMutant(
         "resend-marked",
@@ -361,7 +365,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
     ),
     GroupMutant(
         "forget-sent",
-        "submissions under way are forgotten at a view change",
+        "in-flight submissions are forgotten at a view change",
         SubmissionQueue,
         "begin_view",
         _forget_unsent(SubmissionQueue.begin_view),
@@ -377,7 +381,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
     ),
     GroupMutant(
         "one-way",
-        "hearing somebody one way is enough to be in a view with it",
+        "one-way connectivity to a node is enough to share a view with it",
         ViewChanges,
         "_unheard",
         _no_unreachable_members,
@@ -400,14 +404,14 @@ MUTANTS: tuple[GroupMutant, ...] = (
     ),
     GroupMutant(
         "newest-of-any",
-        "a view runs at the newest version that any member speaks",
+        "a view runs at the newest version that any member supports",
         conclusion,
         "common_version",
         _newest_of_any,
     ),
     GroupMutant(
         "written-for-oneself",
-        "beats are written in the newest version that the sender speaks",
+        "heartbeats are encoded in the newest version that the sender supports",
         FailureDetector,
         "version_for",
         _write_newest,
@@ -421,7 +425,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
     ),
     GroupMutant(
         "where-it-hears",
-        "a node sends by the link on which it hears the other one, whether or not that one hears it there",
+        "a node sends on the link on which it receives from a peer, even if the peer receives nothing there",
         FailureDetector,
         "send_links",
         _send_on_receiving_link,
@@ -430,7 +434,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
     ),
     GroupMutant(
         "deaf-stay",
-        "a member that takes no message stays in the view",
+        "a member that accepts no messages stays in the view",
         OrderedDelivery,
         "check_unresponsive",
         _keep_unresponsive_members,
@@ -439,7 +443,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
     GroupMutant("counter-lost", "view counters are not stored", ViewChanges, "_reserve_counter", _no_counter),
     GroupMutant(
         "restarted-together",
-        "a restarted manager counts as come along",
+        "a restarted manager counts as a continuing member of the previous view",
         conclusion,
         "_section",
         _everyone_transitional,
@@ -447,7 +451,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
     ),
     GroupMutant(
         "late-are-left",
-        "the former settings end a token after the next came, whoever has not got these yet",
+        "the old settings expire one token timeout after the new ones arrive, even if some nodes lack the new ones",
         Changeover,
         "proceed",
         _drop_late_nodes(Changeover.proceed),
@@ -455,7 +459,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
     ),
     GroupMutant(
         "own-pace",
-        "heartbeats slow down before the others have become patient",
+        "heartbeats slow down before the others have raised their timeouts",
         Changeover,
         "_recompute_present",
         _own_pace(Changeover._recompute_present),
@@ -463,7 +467,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
     ),
     GroupMutant(
         "left-for-the-new",
-        "members who do not know the new nodes yet are left for them",
+        "members that do not know the new nodes yet are dropped in favour of those nodes",
         ViewChanges,
         "stay_together",
         _skip_staying_together,
@@ -471,7 +475,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
     ),
     GroupMutant(
         "late-is-forgiven",
-        "a late heartbeat does not make the token longer",
+        "a late heartbeat does not extend the token timeout",
         Steadiness,
         "on_packet",
         _never_longer(Steadiness.on_packet),
@@ -479,7 +483,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
     ),
     GroupMutant(
         "own-patience",
-        "a node counts by its own links alone, not by those of the others",
+        "a node derives its timeout from its own links only, and ignores those of its peers",
         FailureDetector,
         "wait_ns",
         property(_own_wait),
@@ -487,7 +491,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
     ),
     GroupMutant(
         "sleeper-accuses",
-        "a node counts the silence of its own short pause against the others",
+        "a node blames its peers for the silence during its own short pause",
         FailureDetector,
         "_is_silent",
         _silent_while_asleep(FailureDetector._is_silent),

@@ -1,8 +1,8 @@
-"""Run one seed of the group layer simulation: a staggered start, random faults, healing, convergence and a quiet
-period.
+"""Run one seed of the group layer (membership and ordered messaging) simulation: a staggered start, random faults,
+healing, convergence and a quiet period.
 
-This module decides which faults occur and when. The nodes and the cluster are in `group`, and the invariants are in
-`group_checkers`.
+This module decides which faults occur and when. Durations are multiples of the token timeout. The nodes and the cluster
+are in `group`, and the invariants are in `group_checkers`.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ class GroupRun(msgspec.Struct):
     seed: int
     nodes: int
     violation: str | None = None
-    digest: int = 0
+    digest: int = 0  # a hash of the trace, to check that the run is deterministic
     steps: int = 0
     virtual_seconds: float = 0.0
     views: int = 0
@@ -33,7 +33,7 @@ class GroupRun(msgspec.Struct):
     submissions: int = 0
     lost: int = 0
     convergence_seconds: float = 0.0
-    faults: dict[str, int] = msgspec.field(default_factory=dict)
+    faults: dict[str, int] = msgspec.field(default_factory=dict)  # the number of injected faults, by kind
     trace: tuple[str, ...] = ()
 
 
@@ -71,6 +71,7 @@ class _Faults:
         paths = cluster.world.stream("paths")
         if not kinds:
             self.kinds += tuple(kind for kind in ("cross", "hole") if paths.random() < 0.3)
+        # the mean time between faults, in token timeouts
         self.gap_tokens = self.random.choice((0.2, 0.7, 2.0))
         self.counts: dict[str, int] = {}
         self.until = 0

@@ -25,12 +25,13 @@ from quorate.simulation.world import Violation
 from .cluster import GroupCluster
 
 TOKEN_MS = 1000
-SHORTEST_MS = (250, 300, 400)
+SHORTEST_MS = (250, 300, 400)  # the choices for the minimum token timeout
 CALM_S = 66  # by then the token timeout has shrunk to its minimum
-MARGIN = 4
+MARGIN = 4  # the token timeout grows to this multiple of the longest silence
 SHARE = 0.7  # share of the allowed silence that a fault uses; heartbeat interval and delay take the rest
 JITTER_NS = 8 * MILLISECOND
 STAGGER_S = 0.12  # after the host was frozen, its processes resume one by one within this time
+# a paused node, a short one-way link outage, and a freeze of all nodes
 KINDS = ("pause", "stutter", "standstill")
 CABLE = "ring"  # in a two-node cluster this link is a direct cable
 
@@ -68,7 +69,7 @@ class _ViewChecker:
     def _check_view(self, number: int, nodes: tuple[int, ...]) -> None:
         now = self._cluster.world.now
         if lost := [node for node in self._cluster.nodes if node not in nodes and node != self.crashed]:
-            raise Violation(f"at {now / SECOND:.3f} s, node {number}: false loss of {lost}, who run")
+            raise Violation(f"at {now / SECOND:.3f} s, node {number}: false loss of {lost}, which are running")
         if self.crashed is not None and self.crashed not in nodes and not self.noticed_at:
             self.noticed_at = now
 
@@ -160,7 +161,7 @@ def run_token(seed: int) -> TokenRun:
 def _simulate(cluster: GroupCluster, run: TokenRun, shortest_ms: int, rng: random.Random) -> None:
     cluster.start()
     if not cluster.run_while(lambda: not cluster.is_converged(), 10):
-        raise Violation(f"not together: {cluster.checker.format_divergence()}")
+        raise Violation(f"the cluster does not form: {cluster.checker.format_divergence()}")
     for conditions in cluster.network.conditions.values():
         conditions.delay_ns_max = rng.choice((MILLISECOND // 2, JITTER_NS))
     checker = _ViewChecker(cluster)

@@ -24,6 +24,8 @@ SELF_FENCE_NS = 80 * SECOND  # longer than a node that may not run resources wai
 LOST_NS = 20 * SECOND
 
 # A function that returns the new settings. Its last argument names the offline node, or any node if all are online.
+# A function that returns the new cluster-wide settings (`Agreed`). Its last argument names the offline node, or any
+# node if all are online.
 Change = Callable[[Life, Agreed, str], Agreed]
 """The next settings; the name is that of who is away, or of anybody."""
 
@@ -39,7 +41,7 @@ def _change_lock_arbiter(life: Life, agreed: Agreed, name: str) -> Agreed:
 
 def _add_node(life: Life, agreed: Agreed, name: str) -> Agreed:
     if len(agreed.nodes) >= NODES_MAX:
-        raise ChangeError("there are enough")
+        raise ChangeError("the cluster has the maximum number of nodes")
     return with_node(agreed, life.cluster.free_name())
 
 
@@ -139,7 +141,7 @@ def _apply_change(life: Life, new_settings: Agreed) -> bool:
     if life.cluster.wait(has_lost, CHANGE_NS):
         lost = " ".join(name for name in serving if name not in _serving_nodes(life))
         raise Violation(
-            "lost-quorum", f"the settings were changed without any fault, and {lost} may not serve any more"
+            "lost-quorum", f"the settings were changed without any fault, and {lost} may no longer run resources"
         )
     if answers and answers[0].rc:
         life.world.note("admin", f"not done: {answers[0].message}")

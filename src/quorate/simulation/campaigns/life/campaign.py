@@ -1,4 +1,8 @@
-"""The command `quorate simulate --life`: run the cluster lifecycle simulation for many seeds, and print a summary."""
+"""The command `quorate simulate --life`: run the cluster lifecycle simulation for many seeds, and print a summary.
+
+In that simulation (`Life`), an administrator adds, removes and replaces nodes and changes the settings, while faults
+are injected.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +46,7 @@ def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: Bug | None = None) -> 
 
 
 def main(arguments: Sequence[str]) -> int:
-    description = "The life of a cluster in virtual time: nodes are added, removed and replaced, settings and files change, and in each "
+    description = "Simulate a cluster's lifecycle in virtual time: nodes are added, removed and replaced, settings and files change, and in each "
     options, kinds = parse_options(arguments, "--life", description + "change something fails.", SCENARIOS, BUGS)
     return run_campaign(options, kinds, BUGS, run_seed, _print_report)
 

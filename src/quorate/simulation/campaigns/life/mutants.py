@@ -1,6 +1,9 @@
-"""Mutants (deliberate bugs) in the handling of the cluster settings. The lifecycle simulation must catch each of them.
+"""Mutants (deliberate bugs) in the handling of the cluster-wide settings (`Agreed`). The lifecycle simulation must
+catch each of them.
 
-Each function returns the patches of one mutant. Its decorator gives a description and the scenarios that expose it.
+Each function returns the patches of one mutant. Its decorator gives a description and the scenarios that expose it. The
+electorate is the set of voters from which quorum is computed. An arbiter is a third party that decides a split. The
+engine is the membership and messaging layer.
 """
 
 from __future__ import annotations
@@ -32,7 +35,7 @@ BUGS: dict[str, Bug] = {}
 bug = functools.partial(register, BUGS)
 
 
-@bug("while a change is not over, only the next electorate counts", "grow votes")
+@bug("during a change, only the new electorate counts", "grow votes")
 def former_ignored() -> list[Any]:
     original = agreement.electorate_of
     return [
@@ -42,12 +45,12 @@ def former_ignored() -> list[Any]:
     ]
 
 
-@bug("settings are changed while a node may still act by the former ones", "grow remove-the-lost")
+@bug("settings are changed while a node may still act on the old ones", "grow remove-the-lost")
 def absent_unsettled() -> list[Any]:
     return [mock.patch.object(membership, "objection", lambda state, step: "")]
 
 
-@bug("the log takes a change that was made from settings of an older epoch", "two-at-once")
+@bug("the log accepts a change that is based on settings of an older epoch", "two-at-once")
 def stale_epoch() -> list[Any]:
     original = agreement.change_refusal
     ignored_codes = ("refusals.settings-old", "refusals.settings-under-way")
@@ -59,7 +62,7 @@ def stale_epoch() -> list[Any]:
     return [mock.patch.object(agreement, "change_refusal", objection)]
 
 
-@bug("a node does not look from which settings a client made its change", "two-at-once")
+@bug("a node does not check on which settings a client's change is based", "two-at-once")
 def older_taken() -> list[Any]:
     original = SettingsRequests._refusal
 
@@ -71,7 +74,7 @@ def older_taken() -> list[Any]:
     return [mock.patch.object(SettingsRequests, "_refusal", refusal)]
 
 
-@bug("a node that was added stands among the others as if it had been here", "grow")
+@bug("a newly added node is treated as if it had been a member before", "grow")
 def added_is_fenced() -> list[Any]:
     original = membership.enrol
 
@@ -88,7 +91,7 @@ def added_is_fenced() -> list[Any]:
     return [mock.patch.object(module, "enrol", enrol) for module in (membership, establish)]
 
 
-@bug("each node counts by its own file", "edited-somewhere")
+@bug("each node computes quorum from its own settings file", "edited-somewhere")
 def file_counts() -> list[Any]:
     return [
         mock.patch.object(module, "electorate_in", lambda cib, local: current(local, cib))
@@ -97,7 +100,7 @@ def file_counts() -> list[Any]:
 
 
 @bug(
-    "while all change their engine, the others do not wait until a node has stopped its services",
+    "during an engine switch, the others do not wait until a node has stopped its services",
     "engine-without-fencing",
 )
 def owner_not_awaited() -> list[Any]:
@@ -106,13 +109,13 @@ def owner_not_awaited() -> list[Any]:
 
 
 @bug(
-    "while all change their engine, a node keeps its services for longer than the others wait", "engine-without-fencing"
+    "during an engine switch, a node keeps its services for longer than the others wait", "engine-without-fencing"
 )
 def kept_too_long() -> list[Any]:
     return [mock.patch.object(no_view, "NO_VIEW_STOP_NS", 60 * SECOND)]
 
 
-@bug("a node that comes back with another engine than the others stays with it", "engine-and-power")
+@bug("a node that returns with a different engine than the others keeps that engine", "engine-and-power")
 def engine_not_sought() -> list[Any]:
     return [
         mock.patch.object(switching, "STAY_NS", 3_600 * SECOND),
@@ -120,12 +123,12 @@ def engine_not_sought() -> list[Any]:
     ]
 
 
-@bug("what a node had to say while its line was slow is never said", "two-at-once")
+@bug("messages that a node queued while its link was slow are never sent", "two-at-once")
 def unsaid_for_ever() -> list[Any]:
     return [mock.patch.object(Replica, "_send_waiting", lambda self: None)]
 
 
-@bug("while a change is not over, only arbiters count that both settings have alike", "arbiter-remove arbiter-change")
+@bug("during a change, only arbiters count that are identical in the old and the new settings", "arbiter-remove arbiter-change")
 def leaving_arbiter_ignored() -> list[Any]:
     def arbiters_of(agreed: Agreed) -> tuple[Arbiter, ...]:
         former = agreed.former
@@ -138,7 +141,7 @@ def leaving_arbiter_ignored() -> list[Any]:
     return [mock.patch.object(module, "arbiters_of", arbiters_of) for module in (agreement, configuration)]
 
 
-@bug("settings are changed by which those who are here have no quorum", "tie-breaker")
+@bug("a settings change is accepted that leaves the online nodes without quorum", "tie-breaker")
 def quorum_given_away() -> list[Any]:
     return [
         mock.patch.object(module, "costs_quorum", lambda state, arbitration, step, now: "")
@@ -147,7 +150,7 @@ def quorum_given_away() -> list[Any]:
 
 
 @bug(
-    "an arbiter is let go before it knows of the change: it grants to a node that has the former settings",
+    "an arbiter is released before it knows of the change, so it votes for a node that has the old settings",
     "arbiter-remove",
 )
 def arbiter_not_told() -> list[Any]:

@@ -1,7 +1,9 @@
-"""One run of the lifecycle simulation: a series of membership and settings changes, each with a possible fault.
+"""One run of the lifecycle simulation: a series of membership and settings changes (scenarios), each with a possible
+fault.
 
 After each scenario all faults are healed, and the cluster must become idle and consistent. `Agreed` holds the
-cluster-wide settings, and its epoch is their version number.
+cluster-wide settings, and its epoch is their version number. A change takes two steps: between them, `Agreed.former`
+holds the old settings. An arbiter is a third party that decides a split.
 """
 
 from __future__ import annotations
@@ -136,7 +138,7 @@ class Life:
             if epoch in self.acknowledged and not self.acknowledged[epoch].is_equivalent(agreed):
                 raise Violation(
                     "lost-settings",
-                    f"a change made from epoch {requested.epoch} is done, and undoes that of epoch {epoch}",
+                    f"a change based on epoch {requested.epoch} was applied, and undoes that of epoch {epoch}",
                 )
 
     def record_acknowledged(self, agreed: Agreed) -> None:
@@ -313,7 +315,7 @@ class Life:
             )
         assert all_settings[0] is not None
         if all_settings[0].awaited or {node.name for node in all_settings[0].nodes} != set(self.cluster.nodes):
-            return f"{' '.join(all_settings[0].awaited) or 'somebody'} is not a node yet, or still"
+            return f"{' '.join(all_settings[0].awaited) or 'a machine'} has not been added or removed yet"
         return ""
 
     def _check_single_quorum(self) -> None:
@@ -353,7 +355,7 @@ class Life:
         if self.acknowledged and max(self.acknowledged) > agreed.epoch:
             raise Violation(
                 "lost-settings",
-                f"a client was told of epoch {max(self.acknowledged)}, and there is only {agreed.epoch}",
+                f"a client was told of epoch {max(self.acknowledged)}, but the cluster is at epoch {agreed.epoch}",
             )
         if agreed.epoch in self.acknowledged:
             self.record_acknowledged(agreed)
@@ -375,8 +377,8 @@ def worst_partitions(current: Agreed, new_settings: Agreed, first: str) -> Seque
     """Return each set of nodes that has a majority of the new votes, while the other nodes have a majority of the old
     votes.
 
-    Every set contains `first`. That node orders the messages, so its partition receives the change and the other does
-    not. A node that has never joined has no vote.
+    Every set contains `first_node`. That node orders the messages, so its partition receives the change and the other
+    does not. A node that has never joined has no vote.
     """
     former = {node.name: node.votes for node in current.nodes if node.name not in current.awaited}
     next_votes = {node.name: node.votes for node in new_settings.nodes if node.name in former}

@@ -1,7 +1,8 @@
 """Scenarios of the lifecycle simulation: the tasks that an administrator performs on a cluster.
 
-Each scenario returns a summary of what it did, or "" if it did nothing. Its name on the command line is its function
-name with hyphens.
+Each scenario gets the running simulation (`Life`), and returns a summary of what it did, or "" if it did nothing. Its
+name on the command line is its function name with hyphens. `Agreed` holds the cluster-wide settings. The engine is the
+membership and messaging layer: the built-in heartbeat engine, or Corosync.
 """
 
 from __future__ import annotations
@@ -336,7 +337,7 @@ def edited_everywhere(life: Life) -> str:
     if not life.cluster.wait(
         lambda: all(_has_settings(life, name, edited) for name in life.cluster.nodes), 90 * SECOND
     ):
-        raise Violation("not-taken", "all files were edited alike, and the cluster has not taken that")
+        raise Violation("not-taken", "all files were edited in the same way, but the cluster has not adopted the change")
     return f"token_ms {edited.token_ms} in all files"
 
 

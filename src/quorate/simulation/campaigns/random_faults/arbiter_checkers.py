@@ -1,7 +1,8 @@
 """Check the rules about arbiters, and the permissions to run resources and to fence that follow from them.
 
-An arbiter is a third party that decides a split. It grants its vote to one partition for the time of a lease, objects
-to a failover, or postpones it.
+The random-faults simulation installs this checker. An arbiter is a third party that decides a split. It grants its vote
+to one partition for the time of a lease, objects to a failover, or postpones it. A node's `rights` are its current
+permissions, and its promise is the time within which it must self-fence.
 """
 
 from __future__ import annotations
@@ -18,11 +19,11 @@ from .checkers import OneOwner, is_full_view
 from .plan import SeedPlan
 
 KEEP_SLACK_NS = 2 * SECOND  # permissions are checked only once a second
-RACE_NS = 8 * SECOND
+RACE_NS = 8 * SECOND  # two nodes that fence each other within this time count as one fence race
 
 
 class ArbiterChecker(Observer):
-    """Checks grants, objections and postponed takeovers. `check_rights` must be called once a second."""
+    """Checks grants, objections and postponed failovers. `check_rights` must be called once a second."""
 
     def __init__(self, cluster: SimulatedCluster, plan: SeedPlan, owners: OneOwner) -> None:
         self._cluster, self._plan, self._owners = cluster, plan, owners
@@ -110,7 +111,7 @@ class ArbiterChecker(Observer):
                 partitions = " | ".join(" ".join(names) for names in views.values())
                 raise Violation(
                     "two-electorates",
-                    f"{name} has had quorum beside others for {(now - since) // SECOND} s: {partitions}",
+                    f"{name} has had quorum alongside another partition for {(now - since) // SECOND} s: {partitions}",
                 )
 
     def _note_objections(self, now: int) -> None:
@@ -132,7 +133,7 @@ class ArbiterChecker(Observer):
         since = self._deliberating_since.setdefault(name, now)
         if now - since > manager.arbitration_inputs.arbitration.grace_ms * MILLISECOND + 2 * SECOND:
             raise Violation(
-                "thinks-too-long", f"{name} has kept what it runs for {(now - since) // SECOND} s without an arbiter"
+                "thinks-too-long", f"{name} has kept its resources for {(now - since) // SECOND} s without an arbiter"
             )
 
     def _may_fence(self, node: SimulatedNode, now: int) -> bool:
@@ -158,7 +159,7 @@ class ArbiterChecker(Observer):
         limit = manager.promises.owed.off_ms * MILLISECOND + KEEP_SLACK_NS
         if now > since + limit:
             raise Violation(
-                "kept-without-right", f"{name} has {' '.join(exclusive)} {(now - since) // SECOND} s after its right"
+                "kept-without-right", f"{name} still runs {' '.join(exclusive)} {(now - since) // SECOND} s after it lost the permission"
             )
 
     def on_self_fenced(self, node: str, cause: str) -> None:
@@ -188,7 +189,7 @@ class ArbiterChecker(Observer):
             since = max(self._objecting_since.get((arbiter, name), now) for name in (by, *partition))
             if not is_complete and now - since > model.arbiter.lease_ms * MILLISECOND + 5 * SECOND:
                 raise Violation(
-                    "fenced-despite-objection", f"{by} fences {target}, and {arbiter} has long been against its side"
+                    "fenced-despite-objection", f"{by} fences {target}, and {arbiter} has long objected to its partition"
                 )
         if not self.is_contended or (self._view_of(by) is not None and self._view_of(by) == self._view_of(target)):
             return  # within one view, a node is fenced for a failed stop, which may happen to both

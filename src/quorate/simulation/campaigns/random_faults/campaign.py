@@ -2,9 +2,9 @@
 processes.
 
 Each seed uses a random subset of the faults (swarm testing). A run has three phases. First the cluster forms and is
-configured. Then faults happen at random. Finally everything heals, and the cluster must converge within a time limit.
-
-A recipe is a named defence against split brain, such as fencing or an arbiter.
+configured. Then faults happen at random. Finally everything heals, and the cluster must converge within a time limit. A
+recipe is a named defence against split brain, such as fencing or an arbiter (a third party that decides a split). A
+mutant is a deliberate bug that the simulation must catch.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ SIZES = (2, 3, 5)
 ADAPTIVE_TOKEN_SHARE = (
     0.05  # the share of seeds with an adaptive token timeout; they send more heartbeats and take longer
 )
-ENGINES = ("both", "heartbeat", "corosync", "views")
+ENGINES = ("both", "heartbeat", "corosync", "views")  # the choices of membership engine; see `engine_for`
 Run = Callable[[int], SeedOutcome]  # runs one seed
 
 
@@ -223,6 +223,8 @@ def _switch_on(cluster: PlannedCluster) -> None:
 
 
 def _clean_up(cluster: PlannedCluster) -> None:
+    """Undo standby and maintenance and clean up failures, as an operator would. Repeat until the cluster has settled.
+    """
     node = next(
         (n for _, n in sorted(cluster.nodes.items()) if n.manager is not None and n.manager.situation.synced), None
     )

@@ -1,5 +1,7 @@
-"""Checkers for the invariants that must hold throughout a run with random faults. docs/simulation.md lists their
-violation codes.
+"""Checkers for the invariants that must hold throughout a run with random faults.
+
+Each checker observes the simulated cluster and raises `Violation`. docs/simulation.md lists the violation codes. A view
+is the membership that the nodes of a partition have agreed on.
 """
 
 from __future__ import annotations
@@ -98,7 +100,7 @@ class LogChecker(Observer):
     def on_report(self, node: str, report: fx.Report) -> None:
         if report.code == "entry-refused":
             fields = " ".join(f"{key}={value}" for key, value in report.fields.items())
-            raise Violation("entry-refused", f"an error of ours on {node}: {fields}")
+            raise Violation("entry-refused", f"internal error on {node}: {fields}")
 
     def on_agent_requested(self, node: str, effect: fx.RunAgent | fx.RunFenceAgent) -> None:
         if isinstance(effect, fx.RunAgent) and effect.interval_ms == 0:
@@ -184,7 +186,7 @@ class FencingChecker(Observer):
         fence = manager.state.fences.get(key.split(":")[1])
         known = manager.state.boot_ids.get(target, "")
         if fence is not None and fence.request.action != "on" and known not in ("", fence.request.boot_id):
-            raise Violation("shot-for-a-former-boot", f"{by} fences {target} for what {fence.request.boot_id} owed")
+            raise Violation("shot-for-a-former-boot", f"{by} fences {target} for a request against the earlier boot {fence.request.boot_id}")
 
     def _check_trust(self, by: str, target: str, device: str) -> None:
         """Check that a device that once falsely reported a node off is not trusted for a node that is not online to
@@ -196,7 +198,7 @@ class FencingChecker(Observer):
         if false_report is not None and manager.state.presence(target) is not Presence.ONLINE:
             raise Violation(
                 "liar-trusted",
-                f"{by} fences {target} with {device}, which has said of {false_report} what was not true",
+                f"{by} fences {target} with {device}, which has falsely reported {false_report} as off",
             )
 
     def on_fence_power_off(self, by: str, target: str, ordered: int) -> None:
@@ -218,7 +220,7 @@ class FencingChecker(Observer):
         assert manager is not None
         view, engine = manager.situation.view, self._cluster.engine
         if not self._plan.stonith and not self._plan.changes_options:
-            raise Violation("fenced-all-the-same", f"{by} fences {target}, and fencing is switched off")
+            raise Violation("fenced-all-the-same", f"{by} fences {target}, although fencing is disabled")
         if view is None or (self._plan.needs_majority and 2 * len(view.nodes) <= self._plan.size):
             raise Violation("fenced-without-quorum", f"{by} fences {target} from a view without a majority")
         if (
@@ -238,7 +240,7 @@ class FencingChecker(Observer):
         ):
             raise Violation(
                 "engine-not-awaited",
-                f"{by} fences {target}, of which the engine alone has ended: it comes back by itself",
+                f"{by} fences {target}, although only its engine has crashed, and that restarts by itself",
             )
         if (
             victim.manager is not None
@@ -249,5 +251,5 @@ class FencingChecker(Observer):
             and victim.manager_process.stopped_until <= self._cluster.world.now
         ):
             raise Violation(
-                "needless-fencing", f"{by} fences {target}, which has had no trouble: {open_requests[0].cause}"
+                "needless-fencing", f"{by} fences {target}, which has had no fault: {open_requests[0].cause}"
             )

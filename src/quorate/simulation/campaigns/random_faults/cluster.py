@@ -1,5 +1,8 @@
-"""The cluster of one run with random faults. It is built from a `SeedPlan`, and has checkers, an unreliable fence
-device and a client.
+"""The cluster of one simulation run with random faults.
+
+It is built from a `SeedPlan` (the size, settings and fault kinds that a seed has drawn), and has invariant checkers, an
+unreliable fence device and a client. Faults and scenarios use its methods to send an administrator's requests. `Agreed`
+holds the cluster-wide settings.
 """
 
 from __future__ import annotations
@@ -33,7 +36,7 @@ from .plan import WATCHDOG_MS, SeedOutcome, SeedPlan, SimulatedConfiguration, on
 from .promise_checkers import PromiseChecker, ResetChecker, ServingNodeChecker
 
 FORM_NS = 40 * SECOND
-OPEN_FENCING = "at rest, and still owed: the fencing of"
+OPEN_FENCING = "idle, but fencing is still pending for"
 STEP_NS = SECOND
 ENGINES: dict[str, MakeEngine] = {"heartbeat": HeartbeatEngines, "corosync": CorosyncEngines, "views": ViewsEngines}
 # the ids that the configurations in `plan` use
@@ -101,7 +104,7 @@ class PlannedCluster(SimulatedCluster):
             PromiseChecker(self),
         ]  # these must check a reset before another observer excuses it
         self._pending_fencings = 0  # requests that fence devices have yet to execute, even if no node waits for them
-        self.acknowledged: set[str] = set()
+        self.acknowledged: set[str] = set()  # the names of the changes that a client was told had succeeded
         self.forced: set[str] = set()  # acknowledged, and written without quorum
         # acknowledged by the remaining minority while the other nodes were known to be down
         self.by_minority: set[str] = set()
@@ -353,7 +356,7 @@ class PlannedCluster(SimulatedCluster):
             managers[name] = manager
         dcs = {manager.situation.dc for manager in managers.values()}
         if len(dcs) != 1 or None in dcs:
-            return f"no one DC: {sorted(str(dc) for dc in dcs)}"
+            return f"no single DC: {sorted(str(dc) for dc in dcs)}"
         all_nodes = tuple(sorted(self.nodes))
         for name, manager in managers.items():
             if tuple(sorted(manager.situation.online)) != all_nodes:
@@ -362,7 +365,7 @@ class PlannedCluster(SimulatedCluster):
             if not manager.replication.is_stable():
                 return f"{name}'s log is not stable"
         if len({manager.replication.index for manager in managers.values() if manager.replication is not None}) > 1:
-            return "an entry is on its way"
+            return "a log entry is in flight"
         if self._pending_fencings:
             return "a fence device has yet to act"
         if "configured" not in self.acknowledged:
@@ -383,7 +386,7 @@ class PlannedCluster(SimulatedCluster):
         """Check the idle cluster: the replicas are equal, no acknowledged write is lost, and attributes propagate."""
         digests = {name: node.manager.state.digest() for name, node in self.nodes.items() if node.manager is not None}
         if len(set(digests.values())) != 1:
-            raise Violation("replicas-differ", f"at rest the replicas differ: {digests}")
+            raise Violation("replicas-differ", f"the replicas of the idle cluster differ: {digests}")
         manager = next(iter(self.nodes.values())).manager
         assert manager is not None
         self._check_writes_kept(manager)
@@ -393,6 +396,7 @@ class PlannedCluster(SimulatedCluster):
     def _check_writes_kept(self, manager: Manager) -> None:
         # After a false fencing report both partitions continue, and no log can keep both histories.
         must_keep = self.plan.keeps_writes and not self.lies
+        # the CIB versions that nodes saved when their history lost a merge
         forks = [fork for node in self.nodes.values() for fork in node.machine.disk.forks.values()]
         for option in sorted(self.acknowledged - {"configured"}) if must_keep else ():
             if manager.state.cib.find_id(option) is not None:

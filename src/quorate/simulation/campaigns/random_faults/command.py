@@ -1,6 +1,7 @@
 """The command `quorate simulate`: its options, the dispatch to the kinds of runs, and its output.
 
-A mutant is a deliberate bug that the simulator must catch. A recipe is a named defence against split brain.
+A mutant is a deliberate bug that the simulator must catch. A recipe is a named defence against split brain. The group
+layer provides membership and ordered messaging, and an engine implements it.
 """
 
 from __future__ import annotations
@@ -33,8 +34,8 @@ class RunOptions(msgspec.Struct, frozen=True, kw_only=True):
 
     seeds: int | None  # the number of seeds; None: the default for this kind of run
     first: int  # the first seed
-    sizes: tuple[int, ...]
-    kinds: tuple[str, ...]
+    sizes: tuple[int, ...]  # the possible numbers of nodes
+    kinds: tuple[str, ...]  # the possible kinds of faults
     recipes: tuple[str, ...]
     engine: str
     mutant: str
@@ -82,7 +83,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--self-fencing",
         action="store_true",
-        help="test failover without a fence device: long cuts, pauses, slow stops, and options and arbiters that change meanwhile. "
+        help="test failover without a fence device: long network outages, pauses, slow stops, and options and arbiters that change meanwhile. "
         f"It has more faults ({', '.join(self_fencing.SCRIPTS)}) and its own defences ({', '.join(SELF_FENCING_RECIPES)})",
     )
     parser.add_argument("--nodes", help="the possible numbers of nodes (default 2,3,5; with --self-fencing 2,3,4,5)")
@@ -150,9 +151,9 @@ def _validate_options(parser: argparse.ArgumentParser, options: argparse.Namespa
     if unknown or not all(2 <= size <= 8 for size in sizes):
         parser.error(f"unknown faults {unknown}" if unknown else "sizes are 2 to 8")
     if not kinds:
-        parser.error(f"--faults {options.faults}: no fault is named; there are {', '.join(faults)}")
+        parser.error(f"--faults {options.faults}: no fault is named; choose from {', '.join(faults)}")
     if options.seeds is not None and options.seeds < 1 and options.replay is None:
-        parser.error(f"--seeds {options.seeds}: nothing would be run; give a number from 1")
+        parser.error(f"--seeds {options.seeds}: nothing would be run; give a number of at least 1")
     if options.mutant and options.mutant not in MUTANTS and options.mutant not in GROUP_BUGS:
         parser.error(f"no mutant {options.mutant}; there are {', '.join((*MUTANTS, *GROUP_BUGS))}")
     recipes = tuple(name for name in options.recipes.split(",") if name)
@@ -176,7 +177,7 @@ def _with_recipes(parser: argparse.ArgumentParser, run_options: RunOptions) -> R
     """Narrow the sizes and engines to those that all the named defences support."""
     if run_options.is_self_fencing and not self_fencing.fitting_recipes(run_options.sizes, run_options.recipes):
         parser.error(
-            f"--nodes {','.join(map(str, run_options.sizes))}: no chosen defence of --self-fencing has so many nodes"
+            f"--nodes {','.join(map(str, run_options.sizes))}: no chosen defence of --self-fencing supports that many nodes"
         )
     if not run_options.recipes or run_options.is_self_fencing:
         return run_options
@@ -280,7 +281,7 @@ def _run_mutants(names: Sequence[str], run_options: RunOptions) -> int:
             print(f"{name:28} caught by seed {catch[0]:4} in {elapsed:5.1f} s: {catch[1][:100]}", flush=True)
     cluster_mutants = sum(name in MUTANTS for name in names)
     print(
-        f"{len(names) - len(escaped)} of {len(names)} planted bugs caught "
+        f"{len(names) - len(escaped)} of {len(names)} mutants caught "
         f"({cluster_mutants} in whole clusters, {len(names) - cluster_mutants} in the group layer), each within {len(seeds)} seeds"
     )
     return 1 if escaped else 0

@@ -1,7 +1,9 @@
 """Mutants (deliberate bugs) of the cluster core. The simulator must catch each one, or its passing runs prove nothing.
 
 A mutant patches functions of the core for the duration of a run, so the core needs no hooks for it. The decorator
-describes the bug and says which runs expose it. The mutant's name is its function name with hyphens.
+describes the bug and says which runs expose it. The mutant's name is its function name with hyphens. The core keeps the
+CIB in a replicated log. A view is an agreed membership, and a lineage identifies the history of the log when partitions
+merge.
 """
 
 from __future__ import annotations
@@ -69,7 +71,7 @@ def mutant_applied(name: str) -> Iterator[None]:
         yield
 
 
-@mutant("a lost node counts as settled: its services start elsewhere before it is fenced", kinds="partition")
+@mutant("a lost node counts as safely down: its services start elsewhere before it is fenced", kinds="partition")
 def lost_is_settled() -> list[Any]:
     rows = dict(apply_module._NODE_STATES)
     rows[Presence.LOST] = (False, "offline", "down", "down")
@@ -104,7 +106,7 @@ def requested_is_fenced() -> list[Any]:
     return [mock.patch.object(apply_module, "_apply_fence_request", fence)]
 
 
-@mutant("a device that declared a node off in vain is relied upon the next time", kinds="partition device-lies")
+@mutant("a fence device that falsely reported a node as off is trusted again", kinds="partition device-lies")
 def liar_trusted() -> list[Any]:
     from quorate.core.fencing import execution
     from quorate.core.fencing import machine as fencer
@@ -112,7 +114,7 @@ def liar_trusted() -> list[Any]:
     return [mock.patch.object(module, "doubted_for", lambda state, target: {}) for module in (execution, fencer)]
 
 
-@mutant("both of two nodes shoot at once: nobody is given a head start", sizes=(2,), kinds="partition")
+@mutant("two nodes fence each other at once: there is no fencing delay", sizes=(2,), kinds="partition")
 def no_head_start() -> list[Any]:
     from quorate.core.fencing import race
 
@@ -162,7 +164,7 @@ def one_ack_commits() -> list[Any]:
     return [mock.patch.object(log.Replication, "_may_commit", may_commit)]
 
 
-@mutant("all epochs come one by one, and the highest that was promised wins a merge", kinds="partition")
+@mutant("epochs always increase by one, and the highest promised epoch wins a merge", kinds="partition")
 def promise_is_lineage() -> list[Any]:
     def rank(hello: entries.Hello) -> tuple[Any, ...]:
         return (hello.promised, hello.cib_version, hello.synced, -hello.node_id)
@@ -180,7 +182,7 @@ def history_believed() -> list[Any]:
     return [mock.patch.object(status, "erase_node", lambda cib, name: False)]
 
 
-@mutant("each node applies a failure's count by itself, the odd ones not at all", kinds="standby")
+@mutant("each node applies a fail count by itself, and nodes with odd ids skip it", kinds="standby")
 def replicas_diverge() -> list[Any]:
     original = log.Replication._apply
 
@@ -194,7 +196,7 @@ def replicas_diverge() -> list[Any]:
     return [mock.patch.object(log.Replication, "_apply", apply)]
 
 
-@mutant("each member takes itself for the DC", kinds="standby partition")
+@mutant("each member considers itself the DC", kinds="standby partition")
 def everybody_is_dc() -> list[Any]:
     original = log.Replication._maybe_pick_dc
 
@@ -206,7 +208,7 @@ def everybody_is_dc() -> list[Any]:
     return [mock.patch.object(log.Replication, "_maybe_pick_dc", maybe_dc)]
 
 
-@mutant("a position goes back: the lineage is not recorded", kinds="upheaval")
+@mutant("the log position moves backwards: the lineage is not recorded", kinds="upheaval")
 def lineage_forgotten() -> list[Any]:
     def maybe_lineage(self: Any) -> None:
         if self.view is not None and self._synced:
@@ -215,7 +217,7 @@ def lineage_forgotten() -> list[Any]:
     return [mock.patch.object(log.Replication, "_maybe_become_writable", maybe_lineage)]
 
 
-@mutant("an agent that was ended by its timeout counts as having done it", kinds="agent-trouble standby")
+@mutant("an agent action that timed out counts as successful", kinds="agent-trouble standby")
 def timeout_is_success() -> list[Any]:
     from quorate.core.executor import Executor
 
@@ -247,7 +249,7 @@ def run_when_delivered() -> list[Any]:
 
 
 @mutant(
-    "the fencer does not ask for its right again, and a lone node fences the majority", sizes=(3, 5), kinds="partition"
+    "the fencer does not check its permission again, and a lone node fences the majority", sizes=(3, 5), kinds="partition"
 )
 def fence_without_right() -> list[Any]:
     original = quorum.rights
@@ -263,7 +265,7 @@ def fence_without_right() -> list[Any]:
     return [mock.patch.object(situation, "rights", rights)]
 
 
-@mutant("a manager that is gone is taken for lost at once, without its grace", kinds="kill-manager stop-process")
+@mutant("a manager that has disappeared is declared lost at once, without its grace period", kinds="kill-manager stop-process")
 def no_grace() -> list[Any]:
     original = establish_module._mark_absent
 
@@ -278,7 +280,7 @@ def no_grace() -> list[Any]:
 
 
 @mutant(
-    "a node whose engine alone has ended is fenced at once, though its machine answers", sizes=(3,), kinds="kill-engine"
+    "a node is fenced at once when only its engine has exited, although its machine responds", sizes=(3,), kinds="kill-engine"
 )
 def engine_not_awaited() -> list[Any]:
     from quorate.core.manager.engine_restarts import EngineRestarts
@@ -303,7 +305,7 @@ def stale_view_accepted() -> list[Any]:
     return [mock.patch.object(log.Replication, "_abandon_view", abandon)]
 
 
-@mutant("a fencing stays owed whatever came of it", kinds="power-cut")
+@mutant("a fencing request stays open whatever its result", kinds="power-cut")
 def debt_never_paid() -> list[Any]:
     original = apply_module._apply_fence_result
 
@@ -330,13 +332,13 @@ def snapshot_skipped() -> list[Any]:
     return [mock.patch.object(log, "make_plan", make_plan)]
 
 
-@mutant("a restarted manager leaves the agents of the former one in action", kinds="restart-in-action")
+@mutant("a restarted manager leaves the agents of its predecessor running", kinds="restart-in-action")
 def orphans_live() -> list[Any]:
     from quorate.simulation.node import SimulatedNode
 
-    return [mock.patch.object(SimulatedNode, "ends_orphans", False)]
+    return [mock.patch.object(SimulatedNode, "kills_orphans", False)]
 
 
-@mutant("the journal holds changes that are refused when it is read again, and ends there", kinds="blackout")
+@mutant("the journal holds changes that are refused when it is replayed, so the replay stops there", kinds="blackout")
 def journal_of_requests() -> list[Any]:
     return [mock.patch.object(entries.Change, "is_replayable", True)]

@@ -26,7 +26,7 @@ _VETOING = "reference lock-reference"  # defences in which an arbiter may veto
 
 
 @mutant(
-    "a lease is counted from the answer instead of the question",
+    "a lease is counted from the reply instead of the request",
     kinds="parted-with-arbiter arbiter-slow",
     recipes="lock-eager",
 )
@@ -40,7 +40,7 @@ def lease_from_answer() -> list[Any]:
     return [mock.patch.object(Arbitration, "_log_answer", patched_report)]
 
 
-@mutant("the drift of clocks is not taken off a lease", kinds="parted-with-arbiter", recipes="lock-eager")
+@mutant("clock drift is not subtracted from a lease", kinds="parted-with-arbiter", recipes="lock-eager")
 def drift_ignored() -> list[Any]:
     return [mock.patch.object(Arbiter, "counted_ms", property(lambda self: self.lease_ms))]
 
@@ -97,7 +97,7 @@ def objection_ignored() -> list[Any]:
 
 
 @mutant(
-    "the silence of an arbiter that may object is its consent",
+    "the silence of a vetoing arbiter counts as consent",
     kinds="partition arbiter-down arbiter-cut",
     recipes=_VETOING,
 )
@@ -112,7 +112,7 @@ def silence_is_consent() -> list[Any]:
     return [mock.patch.object(Arbitration, "status", patched_status)]
 
 
-@mutant("the moment of thought has no end", kinds="parted-with-arbiter partition arbiter-down", recipes=_VOTING)
+@mutant("the grace period for an arbiter's decision never ends", kinds="parted-with-arbiter partition arbiter-down", recipes=_VOTING)
 def thinks_for_ever() -> list[Any]:
     """Never end the grace period in which a node waits for an arbiter's decision."""
     original = Arbitration.status
@@ -124,12 +124,12 @@ def thinks_for_ever() -> list[Any]:
     return [mock.patch.object(Arbitration, "status", patched_status)]
 
 
-@mutant("a postponed takeover is not waited for", kinds="partition power-cut", recipes="delay manual lock-delay")
+@mutant("a postponed failover is not waited for", kinds="partition power-cut", recipes="delay manual lock-delay")
 def postponement_ignored() -> list[Any]:
     return [mock.patch.object(Arbitration, "postponed_nodes", lambda self, now: ())]
 
 
-@mutant("half of the votes is enough for both sides", kinds="partition", recipes="tie-breaker")
+@mutant("half of the votes is enough for both partitions", kinds="partition", recipes="tie-breaker")
 def tie_to_both() -> list[Any]:
     def breaks_tie(electorate: Any, presences: Any) -> bool:
         return bool(2 * quorum.present_votes(electorate, presences) == electorate.expected)
@@ -149,7 +149,7 @@ def arbiters_without_votes() -> list[Any]:
     return [mock.patch.object(situation, "rights", rights)]
 
 
-@mutant("a minority changes the electorate and is its majority then", kinds="partition", recipes="last-man", sizes=(5,))
+@mutant("a minority changes the electorate and so becomes its majority", kinds="partition", recipes="last-man", sizes=(5,))
 def minority_shrinks() -> list[Any]:
     original = quorum.is_quorate
 

@@ -1,9 +1,9 @@
 """Mutants (deliberate bugs) of the self-fencing promises. Each removes one part of a rule of
 docs/decisions/0500-self-fencing-promises.md.
 
-A promise is a node's guarantee that it resets itself within a stated time unless it is renewed by heartbeats or by an
-arbiter's grant. The feeder is the process that feeds the watchdog and so enforces the promise. See `mutants` for the
-decorator.
+A promise is a node's guarantee that it resets itself within a stated time unless it is renewed by heartbeats or by the
+grant of an arbiter (a third party that decides a split). The feeder is the process that feeds the watchdog and so
+enforces the promise. A lineage identifies the history of the replicated log. See `mutants` for the decorator.
 """
 
 from __future__ import annotations
@@ -95,7 +95,7 @@ def survivor_ignores_promise() -> list[Any]:
 
 
 @mutant(
-    "rule 4: a node that has promised nothing is taken for off at once", kinds="option-while-lost", recipes=_NO_DEVICE
+    "rule 4: a node that has promised nothing is assumed to be off at once", kinds="option-while-lost", recipes=_NO_DEVICE
 )
 def no_promise_no_wait() -> list[Any]:
     return [mock.patch.object(watchdog_waits.WatchdogWaits, "unproven_nodes", lambda self, expiries: ())]
@@ -132,13 +132,13 @@ def not_armed_after_boot() -> list[Any]:
     return [mock.patch.object(Enforcer, "enforce", enforce)]
 
 
-@mutant("rule 6: a weaker promise is kept before anybody has recorded it", kinds="option-alone", recipes="lock-lapse")
+@mutant("rule 6: a weaker promise takes effect before any node has recorded it", kinds="option-alone", recipes="lock-lapse")
 def weakened_unrecorded() -> list[Any]:
     return [mock.patch.object(PromiseRecords, "is_recorded", lambda self, node, now: True)]
 
 
 @mutant(
-    "rule 6: a node weakens by an older statement while a stronger one is on its way",
+    "rule 6: a node weakens its promise to an older statement while a stronger one is in flight",
     kinds="option-at-cut",
     recipes=_NO_DEVICE,
 )
@@ -182,7 +182,7 @@ def unconfirmed_lineage_wins() -> list[Any]:
 
 
 @mutant(
-    "rule 8: a node stays settled although it may have had the grant since", kinds="grant-swings", recipes="lock-lapse"
+    "rule 8: a node still counts as safely down although it may have had the grant since", kinds="grant-swings", recipes="lock-lapse"
 )
 def settled_across_grants() -> list[Any]:
     return [mock.patch.object(Arbitration, "may_be_overtaken", lambda self, now: False)]
@@ -203,12 +203,12 @@ def wakes_and_goes_on() -> list[Any]:
     return [mock.patch.object(Enforcer, "verdict", verdict)]
 
 
-@mutant("rule 9: a node that hears that it was taken for off goes on", kinds="pause-and-reboots", recipes=_NO_DEVICE)
+@mutant("rule 9: a node keeps running after it learns that it was assumed to be off", kinds="pause-and-reboots", recipes=_NO_DEVICE)
 def taken_for_off_and_stays() -> list[Any]:
     return [mock.patch.object(PromiseRecords, "_self_fence", lambda self: [])]
 
 
-@mutant("rule 9: a boot forgets which nodes were taken for off", kinds="pause-and-reboots", recipes=_NO_DEVICE)
+@mutant("rule 9: a boot forgets which nodes were assumed to be off", kinds="pause-and-reboots", recipes=_NO_DEVICE)
 def expiry_not_on_disk() -> list[Any]:
     original = PromiseRecords._load
 

@@ -48,7 +48,8 @@ class Recipe(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def self_fences(self) -> bool:
-        """Whether the nodes run a watchdog feeder, and only one partition can have quorum."""
+        """Whether the nodes run a feeder (the process that feeds the watchdog), and only one partition can have quorum.
+        """
         return (self.watchdog or self.votes) and not self.two_node
 
 
@@ -69,85 +70,85 @@ _DELAY = _arbiter("delay", alarm_ms="5000", takeover_ms="20000")
 RECIPES: dict[str, Recipe] = {
     recipe.name: recipe
     for recipe in (
-        Recipe(name="fencing", text="two_node, power switch", two_node=True, wait_for_all=True),
+        Recipe(name="fencing", text="two_node, fence device", two_node=True, wait_for_all=True),
         Recipe(
             name="lock",
-            text="power switch, lock service (asked only when a node is lost)",
+            text="fence device, lock service (asked only when a node is lost)",
             arbiters=(_arbiter("lock"),),
         ),
         Recipe(
-            name="lock-held", text="power switch, lock service (hold = true)", arbiters=(_arbiter("lock", hold=True),)
+            name="lock-held", text="fence device, lock service (hold = true)", arbiters=(_arbiter("lock", hold=True),)
         ),
         Recipe(
             name="lock-lapse",
-            text="lock service, watchdog, no power switch",
+            text="lock service, watchdog, no fence device",
             arbiters=(_arbiter("lock"),),
             stonith=False,
             watchdog=True,
         ),
         Recipe(
             name="lock-eager",
-            text="lock service asked three times a second, watchdog, no power switch",
+            text="lock service asked three times a second, watchdog, no fence device",
             arbiters=(Arbiter(name="lock", kind="lock", interval_ms=300, timeout_ms=3_000, options=location("lock")),),
             stonith=False,
             watchdog=True,
         ),
-        Recipe(name="disk", text="power switch, quorum disk", arbiters=(_arbiter("disk"),)),
+        Recipe(name="disk", text="fence device, quorum disk", arbiters=(_arbiter("disk"),)),
         Recipe(
             name="disk-lapse",
-            text="quorum disk (hold = true), watchdog, no power switch",
+            text="quorum disk (hold = true), watchdog, no fence device",
             arbiters=(_arbiter("disk", hold=True),),
             stonith=False,
             watchdog=True,
         ),
-        Recipe(name="witness", text="a witness decides, and has the power switch", arbiters=(_arbiter("witness"),)),
+        Recipe(name="witness", text="a witness decides, and has the fence device", arbiters=(_arbiter("witness"),)),
         Recipe(
             name="reference",
-            text="two_node, power switch, reference address",
+            text="two_node, fence device, reference address",
             arbiters=(_GATE,),
             two_node=True,
             wait_for_all=True,
         ),
         Recipe(
             name="lock-reference",
-            text="power switch, lock service, reference address",
+            text="fence device, lock service, reference address",
             arbiters=(_arbiter("lock"), _GATE),
         ),
         Recipe(
             name="reference-reboot",
-            text="two_node, power switch, reference address (reboot = true)",
+            text="two_node, fence device, reference address (reboot = true)",
             arbiters=(_arbiter("reference", addresses="192.0.2.1", reboot="true"),),
             two_node=True,
             wait_for_all=True,
         ),
         Recipe(
             name="delay",
-            text="two_node, power switch, takeover after 20 s",
+            text="two_node, fence device, failover after 20 s",
             arbiters=(_DELAY,),
             two_node=True,
             wait_for_all=True,
         ),
         Recipe(
             name="manual",
-            text="two_node, power switch, a person decides",
+            text="two_node, fence device, a person decides",
             arbiters=(_arbiter("manual"),),
             two_node=True,
             wait_for_all=True,
         ),
         Recipe(
             name="lock-delay",
-            text="power switch, lock service, takeover after 20 s",
+            text="fence device, lock service, failover after 20 s",
             arbiters=(_arbiter("lock"), _DELAY),
         ),
         Recipe(
             name="last-man",
-            text="power switch, last_man_standing",
+            text="fence device, last_man_standing",
             last_man_standing_ms=3_000,
             wait_for_all=True,
             sizes=(3, 5),
         ),
-        Recipe(name="watchdog", text="watchdogs, no power switch", watchdog=True, watchdog_wait_s=30, sizes=(3, 4, 5)),
-        Recipe(name="tie-breaker", text="power switch, auto_tie_breaker (lowest)", tie_breaker=True, wait_for_all=True),
+        Recipe(name="watchdog", text="watchdogs, no fence device", watchdog=True, watchdog_wait_s=30, sizes=(3, 4, 5)),
+        Recipe(name="tie-breaker", text="fence device, auto_tie_breaker (lowest)", tie_breaker=True, wait_for_all=True),
     )
 }
 
@@ -250,8 +251,8 @@ class SeedOutcome(msgspec.Struct):
     faults: Counter[str] = msgspec.field(default_factory=Counter)
     fencings: int = 0
     starts: int = 0
-    acknowledged: int = 0
-    digest: int = 0
+    acknowledged: int = 0  # the number of configuration changes that were acknowledged to clients
+    digest: int = 0  # a hash of the trace, to check that the run is deterministic
     violation: str = ""
     trace: tuple[str, ...] = ()
 
@@ -291,8 +292,8 @@ def simulated_configuration(
 ) -> SimulatedConfiguration:
     """Return a small random configuration.
 
-    It has one fence device that can fence every node, or none if `watchdog_wait_s` is set. `accepted` allows two nodes
-    to run without any defence.
+    It has one fence device that can fence every node, or none if `watchdog_wait_s` is set. `accepts_no_defence` allows
+    two nodes to run without any defence.
     """
     exclusive: set[str] = set()
     expected: dict[str, int] = {}

@@ -1,7 +1,9 @@
 """Check the rules about self-fencing: promises are kept, and no node is reset or fenced without need.
 
-A promise is a node's guarantee that it resets itself within a stated time unless it is renewed by heartbeats or by an
-arbiter's grant. The feeder is the process that feeds the watchdog and so enforces the promise.
+The random-faults simulation installs these checkers. A promise is a node's guarantee that it resets itself within a
+stated time unless it is renewed by heartbeats or by the grant of an arbiter (a third party that decides a split). The
+feeder is the process that feeds the watchdog and so enforces the promise. A node's `owed` promise is the one that
+currently binds it.
 """
 
 from __future__ import annotations
@@ -86,6 +88,7 @@ class ResetChecker(Observer):
         self._busy_at = dict.fromkeys(
             cluster.nodes, 0
         )  # when each node last ran a service, or could not know that it ran none
+        # node -> since when it has been in contact with a majority
         self._in_touch_since: dict[str, int] = {}
         self._renewed_after: dict[str, int] = {}  # a lower bound on the time of each node's last renewal
         # when each node's feeder last stopped while its watchdog kept running
@@ -148,6 +151,9 @@ class ResetChecker(Observer):
             self._check_overtaken(name, other)
 
     def _check_overtaken(self, name: str, other: str) -> None:
+        """Check that a node whose service failed over to `new_owner` during its pause does not rejoin with the service
+        still running.
+        """
         node = self._cluster.nodes[name]
         if not node.machine.services:
             del self._overtaken[name]
@@ -217,7 +223,7 @@ class ResetChecker(Observer):
     def on_report(self, node: str, report: fx.Report) -> None:
         if report.code == "taken-for-off" and node not in self._paused_unguarded and self._started[node]:
             raise Violation(
-                "taken-for-off", f"the others have taken {node} for off, and it runs {report.fields['resources']}"
+                "taken-for-off", f"the other nodes assume that {node} is off, but it runs {report.fields['resources']}"
             )
 
 
@@ -237,7 +243,7 @@ class ServingNodeChecker(Observer):
         self._cluster, self._unsettled = cluster, unsettled
         self._is_promised = plan.size == 2 and not plan.defence.tie_breaker and plan.engine != "corosync"
         self._survivor: _Survivor | None = None
-        self._disturbed_at = 0
+        self._disturbed_at = 0  # the time of the last fault or service start
         self._first_attempt_at: int | None = None  # the first fencing attempt since the cut
         self._is_device_new = True
 

@@ -1,7 +1,8 @@
 """Everything that a run with random faults can inject: the faults of the table `FAULTS`, and scenarios.
 
 A scenario is a short script of faults and commands. It creates a situation that would almost never arise by chance.
-Each returns a description of what it did, or "" if it could do nothing.
+Each returns a description of what it did, or "" if it could do nothing. `cluster.excuse()` tells the checkers that a
+node was affected by a fault and so may be fenced. An arbiter is a third party that grants its vote to one partition.
 """
 
 from __future__ import annotations
@@ -293,7 +294,7 @@ class FaultKind(msgspec.Struct, frozen=True):
 
     # injects it and returns a description, or "" if it could do nothing
     strike: Callable[[PlannedCluster, random.Random], str]
-    needs: Needs = Needs.NOTHING
+    needs: Needs = Needs.NOTHING  # what the cluster must have for this kind to be drawn
 
 
 def _inject_random(kind: type[Fault], cluster: PlannedCluster, rng: random.Random) -> str:

@@ -109,7 +109,7 @@ _OPTIONS = {
 
 
 def _set_option(cluster: PlannedCluster, by: str, name: str, value: str, target: str) -> None:
-    """Change an option through the node `by`. `target` is the node to which "maintenance" applies."""
+    """Change an option through `via_node`. `target` is the node to which "maintenance" applies."""
     if not cluster.plan.changes_options and name in ("stonith-enabled", "no-quorum-policy"):
         return  # only the fence device protects this cluster from split brain
     if name == "stonith-enabled" and cluster.plan.defence.watchdog_wait_s:

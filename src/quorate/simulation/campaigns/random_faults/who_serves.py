@@ -1,9 +1,10 @@
-"""Build the table of which node serves after a fault, and after how long, for each split-brain defence of two nodes.
+"""Build the table of which node serves after a fault, and after how long, for each split-brain defence (recipe) of two
+nodes.
 
 The cluster is a new one (`failover-time=auto`). Each cell shows the longest time of ten runs (`--seeds`). The token
-timeout is one second. Agents and fence devices take well below a second, except in the last situation.
-
-`quorate simulate --who-serves` prints the table, and docs/split-brain.md contains that output.
+timeout is one second. Agents and fence devices take well below a second, except in the last situation. An arbiter is a
+third party that grants its vote to one partition. `quorate simulate --who-serves` prints the table, and
+docs/split-brain.md contains that output.
 """
 
 from __future__ import annotations
@@ -72,12 +73,12 @@ def _cut_all(cluster: PlannedCluster, serving: str) -> None:
 
 SITUATIONS: dict[str, Callable[[PlannedCluster, str], None]] = {
     "the active node loses its power": _cut_power,
-    "the active node loses its power, and the power switch does not work": _cut_power_and_device,
+    "the active node loses its power, and the fence device does not work": _cut_power_and_device,
     "the heartbeats are cut": _split,
     "the heartbeats are cut, and no arbiter answers": _split_without_arbiters,
     "the active node loses all networks": _isolate,
     "the manager of the other node hangs": _hang,
-    "all networks are cut, and the power switch is slow": _cut_all,
+    "all networks are cut, and the fence device is slow": _cut_all,
 }
 
 

@@ -1,9 +1,9 @@
-"""A simulated multipath iSCSI client. It writes blocks, and retries the writes of a lost connection over its other
-path.
+"""A simulated multipath iSCSI client for the storage simulation, with one path to each of the two controllers.
 
-The timeouts are open-iscsi's defaults in their most dangerous combination: the client pings after 5 s of silence, and
-switches to the other path 7 s after the last ping that reached the controller. `docs/decisions/0170-storage-fronts.md`
-explains why that limit matters.
+It writes blocks, and retries the writes of a lost connection over its other path. The timeouts are open-iscsi's
+defaults in their most dangerous combination: the client pings after 5 s of silence, and switches to the other path 7 s
+after the last ping that reached the controller. `docs/decisions/0170-storage-fronts.md` explains why that limit
+matters. `Shelf` models the shared disks, and `Facts` is the state of a controller's volume export.
 """
 
 from __future__ import annotations
@@ -87,7 +87,7 @@ class Client:
         # controllers whose cable to the client is unplugged; used for membership tests only
         self.cut: set[str] = set()
         self.connections: dict[str, Connection] = {}
-        self.waiting: dict[int, Write] = {}
+        self.waiting: dict[int, Write] = {}  # the unacknowledged write of each block
         self.count = 0
         self._number = 0
 

@@ -1,8 +1,9 @@
 """A simulated storage controller: its kernel, which handles requests, and the holder process that drives the volume
 export.
 
-`VolumeExport` is the state machine of the volume export, and the holder process ("keeper") runs it. The controller that owns
-the disks "lends" the volume: it exports it to its peer, which forwards its own clients' requests there.
+`VolumeExport` is the state machine of the volume export, and the holder process runs it. The controller that owns the
+disks "lends" the volume: it exports it to its peer (the borrower), which forwards its own clients' requests there. The
+loaded `Table` decides whether the kernel fails, queues, executes or forwards a request.
 
 The kernel keeps working without the holder process. A frozen controller buffers what arrives and executes it when it
 resumes. That is the source of ghost writes: stale writes that overwrite newer data.
@@ -46,16 +47,17 @@ class Kernel:
 
     A step that was in flight while the controller was frozen completes as it began. The disks then refuse its writes.
 
-    `lending`: the id of the current export to the peer; each id is used once.
-    `session`: the peer's export at which this controller is logged in.
-    `discovered`: the peer's export that the last discovery found.
-    `put_at`: when the current table was loaded.
+    `export_id`: the id of the current export to the peer, or 0; each id is used once.
+    `session_export_id`: the peer's export at which this controller is logged in.
+    `discovered_export_id`: the peer's export that the last discovery found.
+    `table_loaded_at`: when the current table was loaded.
     """
 
     def __init__(self, name: str, world: World, shelf: Shelf, computer: Computer) -> None:
         self.name, self.world, self.shelf, self.computer = name, world, shelf, computer
         self.peer: Kernel
-        self.wires = {"between": True}  # shared by both kernels
+        # whether the cable between the controllers works; shared by both kernels
+        self.wires = {"between": True}
         self._number = 0
         self.step_began_at = self.woke_at = 0
         self.reset()
@@ -83,7 +85,7 @@ class Kernel:
             else:
                 self._fail_path(request)
         elif path is None:
-            raise Violation("loop", f"{self.name} sends on to its peer what the peer has sent")
+            raise Violation("loop", f"{self.name} forwards a request back to the peer that sent it")
         else:
             self._forward(request)
 
@@ -202,7 +204,7 @@ class Kernel:
 
 
 class Controller:
-    """A storage controller with its holder process. If only that process has died, `front` is None."""
+    """A storage controller with its holder process. If only that process has died, `export` is None."""
 
     def __init__(self, name: str, world: World, shelf: Shelf, client: Client, rng: random.Random) -> None:
         self.name, self.world, self.shelf, self.client, self.rng = name, world, shelf, client, rng

@@ -1,8 +1,8 @@
 """Mutants (deliberate bugs) of the volume export (`VolumeExport`). The storage simulation must catch each of them.
 
-Each function returns the patches of one mutant. Its decorator gives a description and the scenarios that expose it. In
-the descriptions, "front" is the volume export, "keeper" is the process that holds it, and "lending" is the export of
-the volume to the peer controller.
+Each function returns the patches of one mutant. Its decorator gives a description and the scenarios that expose it. The
+holder process runs the volume export on each of two controllers. A controller "holds" when it queues requests during a
+move, and "lends" when it exports the volume to its peer, the borrower.
 """
 
 from __future__ import annotations
@@ -25,27 +25,27 @@ BUGS: dict[str, Bug] = {}
 bug = functools.partial(register, BUGS)
 
 
-@bug("what waited is sent on although a client was lost meanwhile", "long-hold")
+@bug("queued requests are forwarded although a client was lost meanwhile", "long-hold")
 def sent_on_late() -> list[Any]:
     return [mock.patch.object(Controller, "has_lost_client", lambda self: False)]
 
 
-@bug("requests wait until somebody says what to do", "move between")
+@bug("requests are held without a time limit", "move between")
 def hold_without_end() -> list[Any]:
     return [mock.patch.object(VolumeExport, "_limit_hold", lambda self, now, is_flow_confirmed: None)]
 
 
-@bug("a front that was remote waits for a move that was called off", "called-off")
+@bug("an export that was remote waits for a move that was cancelled", "called-off")
 def nobody_says() -> list[Any]:
     return [mock.patch.object(machine, "RETURN_NS", 3600 * SECOND)]
 
 
-@bug("a node that stood still goes on as if nothing had happened", "still-hold")
+@bug("a node that was frozen continues as if nothing had happened", "still-hold")
 def standstill_unnoticed() -> list[Any]:
     return [mock.patch.object(VolumeExport, "_on_stall", lambda self, slept_ns, now: None)]
 
 
-@bug("a controller that stood still may go on writing through its peer", "far-path")
+@bug("a controller that was frozen may keep writing through its peer", "far-path")
 def borrower_trusted() -> list[Any]:
     original = VolumeExport._on_poll
 
@@ -55,12 +55,12 @@ def borrower_trusted() -> list[Any]:
     return [mock.patch.object(VolumeExport, "_on_poll", on_poll)]
 
 
-@bug("the journal answers at once while it has one copy", "mirror")
+@bug("the journal stays in write-back mode while it has only one copy", "mirror")
 def write_back_alone() -> list[Any]:
     return [mock.patch.object(steps, "COPIES_FOR_WRITE_BACK", 1)]
 
 
-@bug("a keeper that was started again sends on what waits, without knowing for how long it does", "long-hold")
+@bug("a restarted holder process forwards queued requests without knowing their age", "long-hold")
 def queue_trusted() -> list[Any]:
     original = VolumeExport.__init__
 
@@ -71,7 +71,7 @@ def queue_trusted() -> list[Any]:
     return [mock.patch.object(VolumeExport, "__init__", patched_init)]
 
 
-@bug("clients are sent away, and what they left is kept", "port between")
+@bug("clients are disconnected, but their queued requests are kept", "port between")
 def left_overs_kept() -> list[Any]:
     original = steps._to_close
 
@@ -83,7 +83,7 @@ def left_overs_kept() -> list[Any]:
     return [mock.patch.object(steps, "_to_close", to_close), mock.patch.object(Facts, "is_closed", closed)]
 
 
-@bug("a remote front goes on lending", "move")
+@bug("a remote export keeps lending the volume", "move")
 def lends_on() -> list[Any]:
     original = steps._to_remote
     return [

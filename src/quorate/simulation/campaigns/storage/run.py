@@ -193,7 +193,7 @@ class Pair:
             )
             self._needless_hold_s[name] = self._needless_hold_s[name] + 1 if is_needless else 0
             if self._needless_hold_s[name] > NEEDLESS_HOLD_S:
-                raise Violation("held-in-vain", f"{name} waits for a move that was called off")
+                raise Violation("held-in-vain", f"{name} waits for a move that was cancelled")
         is_alone = (
             self.shelf.write_back
             and self.shelf.copies < 2

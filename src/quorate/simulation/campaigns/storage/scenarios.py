@@ -1,7 +1,9 @@
-"""Scenarios of the storage simulation. Each returns a summary of what it did, and most add a second fault during the
-recovery.
+"""Scenarios of the storage simulation, in which two controllers share a RAID set ("the set") and one client writes to
+it.
 
-"The set" is the RAID set that moves between the two controllers. D2, D3 and D4 refer to docs/scenarios.md.
+Each scenario returns a summary of what it did, and most add a second fault during the recovery. Its function name is
+its name on the command line. The holder process drives the volume export on a controller. D2, D3 and D4 refer to
+docs/scenarios.md.
 """
 
 from __future__ import annotations
@@ -33,7 +35,7 @@ def _schedule_fault(pair: Pair) -> str:
         "freeze": lambda: _freeze(pair, controller, pair.rng.randint(1, 15)),
         "keeper": controller.kill_holder,
         "no-scheduler": lambda: pair.scheduler.lose_dc(pair.rng.randint(1, 40) * SECOND),
-        "errors": lambda: setattr(controller, "failing", pair.rng.randint(1, 3)),
+        "errors": lambda: setattr(controller, "steps_to_fail", pair.rng.randint(1, 3)),
         "slow": lambda: setattr(controller, "slow_until", pair.world.now + 10 * SECOND),
         "cable": lambda: _unplug_client(pair, controller),
         "between": lambda: _cut_interconnect(pair),

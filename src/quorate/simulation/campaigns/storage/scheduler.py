@@ -1,5 +1,5 @@
-"""A model of the cluster as the volume exports ("fronts") see it: ownership of the RAID set, notifications, promotion
-and fencing.
+"""A model of the cluster as the volume exports of the storage simulation see it: ownership of the RAID set ("the set"),
+notifications, promotion and fencing.
 
 The actions run in Pacemaker's order for an ordered, colocated promotable clone with notifications. The scheduler knows
 the state of an export from action results and monitors. After an interruption it probes all of them again.
@@ -24,7 +24,7 @@ FENCED_NS = SECOND
 MONITOR_NS = 10 * SECOND
 ACTION_NS = 30 * SECOND
 PROMOTED = (ExitCode.PROMOTED, ExitCode.FAILED_PROMOTED)
-Wait = int | Callable[[], bool]
+Wait = int | Callable[[], bool]  # what a step waits for: a time in nanoseconds, or a condition
 Steps = Generator[Wait, None, None]
 
 

@@ -21,8 +21,8 @@ class Shelf:
         # for membership tests only.
         self.active: set[str] = set()
         self.copies = 2  # the number of good copies of the journal
-        self.blocks = [0] * BLOCKS
-        self.acknowledged = [0] * BLOCKS
+        self.blocks = [0] * BLOCKS  # the sequence number that each block holds
+        self.acknowledged = [0] * BLOCKS  # the highest acknowledged sequence number of each block
         self.write_back = False
         self._one_copy: dict[
             int, int
@@ -81,6 +81,7 @@ class Shelf:
             self._one_copy.clear()
 
     def check(self) -> None:
+        """Check that every block holds at least its last acknowledged write."""
         for block, number in enumerate(self.acknowledged):
             if self.blocks[block] < number:
                 raise Violation(

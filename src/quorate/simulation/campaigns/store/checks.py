@@ -48,7 +48,8 @@ class Checks:
         self._generations: dict[str, int] = {}  # by disk
         self._replica_sets: dict[int, tuple[str, ...]] = {}  # by generation
         self._given_up: set[str] = set()  # disks whose loss an operator has accepted
-        self.barred: set[str] = set()  # those that have not rejoined since; they may not continue alone
+        # abandoned disks that have not rejoined since; they may not continue alone
+        self.barred: set[str] = set()
         self._writable_since: dict[str, int] = {}  # since when each node can accept changes
         self.lease_deadlines: dict[int, int] = {}  # the earliest time at which each lease may expire
         self.owners: dict[int, tuple[Node, str]] = {}  # the node and the boot that own each lease
@@ -59,7 +60,9 @@ class Checks:
         self._writable_since.pop(node.name, None)
 
     def on_loss_accepted(self, node: Node, given_up: str) -> None:
-        """Record that an operator has accepted the loss of what this node lacks. `given_up` is the other node's disk."""
+        """Record that an operator has accepted the loss of the changes that this node lacks. `abandoned_disk` is the
+        other node's disk.
+        """
         assert node.store is not None
         self.acknowledged = node.store.log.length
         self._given_up.add(given_up)
@@ -70,7 +73,7 @@ class Checks:
         accepted.
         """
         if node.store is not None and node.store.disk not in self._given_up:
-            raise Violation("fork", f"{node.name} gives up values, and no person has said so")
+            raise Violation("fork", f"{node.name} discards values although no operator has accepted their loss")
 
     def on_watch_reset(self, node: Node) -> None:
         self._watched[node.name] = None
@@ -87,7 +90,7 @@ class Checks:
             )
         last = self._watched[node.name]
         if last is not None and revision != last + 1:
-            raise Violation("follower", f"{node.name} tells of revision {revision} after {last}")
+            raise Violation("follower", f"{node.name} reports revision {revision} after {last}")
         self._watched[node.name] = revision
         for event in events:
             lease = self.lease_of.get(event.key)
@@ -120,7 +123,7 @@ class Checks:
         if store.is_released and other is not None and store.disk in other.log.crew.disks:
             raise Violation(
                 "released",
-                f"{node.name} was told that {node.peer.name} goes on without it, and {other.log.crew} says no",
+                f"{node.name} was told that {node.peer.name} continues without it, but it is still in {other.log.crew}",
             )
         self._check_leases(node, store)
         if not store.is_open:
@@ -133,10 +136,10 @@ class Checks:
         is_in_sync = store.is_both and other is not None and other.is_both and other.log.count == store.log.count
         if is_in_sync and other is not None and other.log.table.rows != store.log.table.rows:
             raise Violation(
-                "replicas-differ", f"{node.name} and {node.peer.name} have other values after {store.log.count} entries"
+                "replicas-differ", f"{node.name} and {node.peer.name} have different values after {store.log.count} entries"
             )
         if store.mode is Mode.ALONE and other is not None and other.is_open:
-            raise Violation("both-open", f"{node.name} goes on alone while {node.peer.name} is open")
+            raise Violation("both-open", f"{node.name} continues alone while {node.peer.name} is open")
 
     def _check_leases(self, node: Node, store: Store) -> None:
         now = self._pair.world.now
@@ -148,5 +151,5 @@ class Checks:
             is_own = (lease.node, lease.boot) == (node.name, node.boot)
             if is_own and lease.ttl_ms and now - max(since, self.lease_deadlines.get(lease.number, now)) > LEASE_NS:
                 raise Violation(
-                    "lease-stays", f"{node.name} keeps the lease {lease.number}, which nobody has renewed for long"
+                    "lease-stays", f"{node.name} keeps the lease {lease.number}, which has not been renewed for a long time"
                 )

@@ -1,7 +1,7 @@
-"""The simulated clients of the store on one node.
+"""The simulated clients of the two-node replicated key-value store on one node.
 
 They write, read, claim names (named locks), and keep a lease alive as a database primary does. They also check the
-replies that they get.
+replies that they get, and raise `Violation` on a wrong one.
 """
 
 from __future__ import annotations
@@ -147,7 +147,7 @@ class Client:
         checks = self._pair.checks
         if answer.ttl_ms < 0:
             if self._world.now < checks.lease_deadlines.get(answer.lease, 0):
-                raise Violation("lease-ended", f"{self.node.name} does not renew the lease {answer.lease} in its time")
+                raise Violation("lease-ended", f"{self.node.name} does not renew the lease {answer.lease} before its expiry")
             self._expired.add(answer.lease)
             self._lease = 0
             return

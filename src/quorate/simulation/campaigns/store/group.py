@@ -1,8 +1,9 @@
-"""A model of the engine's group layer for two members, with the guarantees of `quorate.group`.
+"""A model of the group layer (membership and ordered messaging) for the two nodes of the store simulation, with the
+guarantees of `quorate.group`.
 
-Within a view, both members receive the same messages in one order. When the cable is cut, the node that orders the
-messages may have received more than the other. Each notices the loss of the other after a while. A message that was not
-ordered yet is lost, or is delivered in the next view.
+Within a view (an agreed membership), both members receive the same messages in one order. When the cable is cut, the
+node that orders the messages may have received more than the other. Each notices the loss of the other after a while. A
+message that was not ordered yet is lost, or is delivered in the next view.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""The interfaces through which the parts of the store simulation use each other.
+"""The interfaces through which the parts of the two-node store simulation use each other.
 
 Each protocol is implemented and documented by the class of the same name in `node`, `group`, `manager`, `checks`,
-`client` or `run`.
+`client` or `run`. A view is the membership that the group layer has agreed on.
 """
 
 from __future__ import annotations

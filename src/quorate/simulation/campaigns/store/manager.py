@@ -1,5 +1,5 @@
-"""A model of what the managers of the two nodes do for the store: the survivor has its peer fenced, and reports that to
-the store.
+"""A model of what the cluster managers of the two nodes do for the replicated store: the survivor has its peer fenced,
+and reports that to the store.
 
 After a cable cut, both nodes may request fencing, and the first one wins. With `waits_for_all`, a node that has booted
 does nothing until it has seen its peer.

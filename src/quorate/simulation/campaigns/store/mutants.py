@@ -1,11 +1,12 @@
 """Mutants (deliberate bugs) of the two-node store. The store simulation must catch each of them.
 
 Each function returns the patches of one mutant. Its decorator gives a description and the scenarios that expose it. The
-descriptions use these terms:
+code and the descriptions use these terms:
 - crew: the in-sync replica set, whose generation grows with each change.
 - meeting: the synchronisation of the two nodes, from the "source" to the "joiner".
-- unbroken: the node knows that it has missed no acknowledged change.
+- unbroken: the node knows that it has missed no acknowledged change. Its "mark" records that.
 - step aside: a node stops serving, so that its peer may continue alone.
+- claim: a named lock under which a job runs.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ BUGS: dict[str, Bug] = {}
 bug = functools.partial(register, BUGS)
 
 
-@bug("a node that has booted goes on when the other is off", "stays-off power-both")
+@bug("a node that has booted continues alone when its peer is off", "stays-off power-both")
 def confirmed_is_enough() -> list[Any]:
     return [
         mock.patch.object(
@@ -48,7 +49,7 @@ def confirmed_is_enough() -> list[Any]:
     ]
 
 
-@bug("a node goes on alone before the other is surely off", "cable no-fencing")
+@bug("a node continues alone before its peer is known to be off", "cable no-fencing")
 def opens_unsettled() -> list[Any]:
     def may_continue(self: Store) -> bool:
         return crew.can_continue_alone(self.disk, self.log.crew, is_unbroken=self.is_unbroken) and not self.is_aside
@@ -56,7 +57,7 @@ def opens_unsettled() -> list[Any]:
     return [mock.patch.object(Store, "_can_continue_alone", may_continue)]
 
 
-@bug("a change counts when one disk has it", "power cable")
+@bug("a change is committed when one disk has it", "power cable")
 def one_disk() -> list[Any]:
     original = Store._on_saved
 
@@ -67,7 +68,7 @@ def one_disk() -> list[Any]:
     return [mock.patch.object(Store, "_on_saved", on_saved)]
 
 
-@bug("a node that goes on alone keeps the generation", "power stays-off cable")
+@bug("a node that continues alone keeps the generation", "power stays-off cable")
 def generation_not_raised() -> list[Any]:
     return [
         mock.patch.object(
@@ -77,7 +78,7 @@ def generation_not_raised() -> list[Any]:
 
 
 @bug(
-    "a node goes on alone while its disk still writes the crew of both: one generation gets two crews", "leave-meeting"
+    "a node continues alone while it is still saving the joint replica set: one generation gets two replica sets", "leave-meeting"
 )
 def overtakes_a_crew() -> list[Any]:
     original = Store._can_continue_alone
@@ -89,7 +90,7 @@ def overtakes_a_crew() -> list[Any]:
     return [mock.patch.object(Store, "_can_continue_alone", may_continue)]
 
 
-@bug("a node that steps aside keeps its mark", "leave stays-off cable")
+@bug("a node that steps aside keeps its unbroken mark", "leave stays-off cable")
 def left_is_off() -> list[Any]:
     original = Store._step_aside
 
@@ -101,7 +102,7 @@ def left_is_off() -> list[Any]:
     return [mock.patch.object(Store, "_step_aside", step_aside)]
 
 
-@bug("the longer log counts, whatever the generation", "short-reign")
+@bug("the longer log wins, whatever the generation", "short-reign")
 def longest_log_wins() -> list[Any]:
     return [
         mock.patch.object(
@@ -115,7 +116,7 @@ def empty_disk_counts() -> list[Any]:
     return [mock.patch.object(crew, "has_all_changes", lambda hello, other: True)]
 
 
-@bug("that a node has stepped aside counts after they have met again", "leave hang no-fencing")
+@bug("a node still counts as having stepped aside after the two have synchronised again", "leave hang no-fencing")
 def aside_for_ever() -> list[Any]:
     original = Store._on_hellos_exchanged
 
@@ -133,7 +134,7 @@ def aside_for_ever() -> list[Any]:
     ]
 
 
-@bug("a device that only takes away the disk counts as a power switch", "cable")
+@bug("a device that only fences the disk counts as power fencing", "cable")
 def disk_fence_is_off() -> list[Any]:
     def fence(self: Managers, by: Any) -> None:
         if not self._reaches_peer(by) and not by.known.is_off:
@@ -142,7 +143,7 @@ def disk_fence_is_off() -> list[Any]:
     return [mock.patch.object(Managers, "_fence", fence)]
 
 
-@bug("a node counts as broken when it has no right to take over for a moment", "cable")
+@bug("a node counts as broken when it briefly lacks the permission to fail over", "cable")
 def broken_by_a_moment_without_rights() -> list[Any]:
     original = Store._on_manager_report
 
@@ -154,7 +155,7 @@ def broken_by_a_moment_without_rights() -> list[Any]:
     return [mock.patch.object(Store, "_on_manager_report", on_manager_state)]
 
 
-@bug("the joiner writes the crew of both before the source has it", "broken-meeting")
+@bug("the joiner writes the joint replica set before the source has it", "broken-meeting")
 def joiner_first() -> list[Any]:
     original = Store._confirm_joined
 
@@ -169,7 +170,7 @@ def joiner_first() -> list[Any]:
     return [mock.patch.object(Store, "_confirm_joined", on_joined)]
 
 
-@bug("of two disks with one generation, the one that is not in its crew may be the source", "broken-meeting")
+@bug("of two disks with one generation, the one that is not in its replica set may be the source", "broken-meeting")
 def outsider_as_source() -> list[Any]:
     return [
         mock.patch.object(
@@ -178,7 +179,7 @@ def outsider_as_source() -> list[Any]:
     ]
 
 
-@bug("a joiner with the whole state may go on alone, without the crew of both on its disk", "broken-meeting")
+@bug("a joiner with the whole state may continue alone without the joint replica set on its disk", "broken-meeting")
 def unbroken_is_enough() -> list[Any]:
     original = Store._confirm_joined
 
@@ -196,7 +197,7 @@ def unbroken_is_enough() -> list[Any]:
     ]
 
 
-@bug("each meeting raises the generation, though the crew was both already", "broken-meeting")
+@bug("each synchronisation raises the generation, although the replica set already had both disks", "broken-meeting")
 def raises_each_time() -> list[Any]:
     original = Store._on_message
 
@@ -211,7 +212,7 @@ def raises_each_time() -> list[Any]:
     return [mock.patch.object(Store, "_on_message", on_message)]
 
 
-@bug("a node that is there with another boot does not count as having been off", "quick-boot")
+@bug("a node that is back with a new boot id does not count as having been off", "quick-boot")
 def newer_boot_is_not_off() -> list[Any]:
     original = Store._on_manager_report
 
@@ -235,12 +236,12 @@ def hung_process_wakes_unbroken() -> list[Any]:
     return [mock.patch.object(Store, "_on_saved", on_saved)]
 
 
-@bug("after an error of fsync it counts as done", "disk-error power-both")
+@bug("a write counts as saved after an fsync error", "disk-error power-both")
 def retries_fsync() -> list[Any]:
     return [mock.patch.object(Store, "_on_save_failed", lambda self, event, now: self._on_saved(event.number, now))]
 
 
-@bug("a change counts as soon as it arrives", "power cable hang")
+@bug("a change is committed as soon as it arrives", "power cable hang")
 def reads_uncommitted() -> list[Any]:
     original = Store._append_entry
 
@@ -251,12 +252,12 @@ def reads_uncommitted() -> list[Any]:
     return [mock.patch.object(Store, "_append_entry", log)]
 
 
-@bug("a lease ends although it was renewed", "flap")
+@bug("a lease expires although it was renewed", "flap")
 def ends_renewed_lease() -> list[Any]:
     return [mock.patch.object(Leases, "renew", lambda self, number: self.tracked.get(number))]
 
 
-@bug("leases are counted by a clock that somebody sets", "flap")
+@bug("leases are timed by the wall clock, which can jump", "flap")
 def lease_by_wall_clock() -> list[Any]:
     original = Leases.advance_clock
 
@@ -273,7 +274,7 @@ def renews_when_aside() -> list[Any]:
     return [mock.patch.object(Store, "is_renewable", renewable), mock.patch.object(Store, "closed_reason", closed)]
 
 
-@bug("who follows the changes is not told that the values are another node's", "hang")
+@bug("a watcher is not notified that the values were replaced by those of the peer", "hang")
 def watch_skips_snapshot() -> list[Any]:
     original = Store._on_state_replaced
 
@@ -284,7 +285,7 @@ def watch_skips_snapshot() -> list[Any]:
     return [mock.patch.object(Store, "_on_state_replaced", on_adopted)]
 
 
-@bug("who follows the changes hears of one before it counts", "short-reign")
+@bug("a watcher is notified of a change before it is committed", "short-reign")
 def watch_before_commit() -> list[Any]:
     handle, log = Store.handle, Store._append_entry
 
@@ -341,7 +342,7 @@ def accepts_change_while_joining() -> list[Any]:
     return [mock.patch.object(Store, "_advance", advance)]
 
 
-@bug("a person starts the disk whose values were given up, and it is alone", "found-disk")
+@bug("an operator starts a node alone although its values were given up", "found-disk")
 def given_up_disk_alone() -> list[Any]:
     def comes_back(pair: Any, given_up: Any) -> None:
         pair.checks.barred.clear()
@@ -349,10 +350,10 @@ def given_up_disk_alone() -> list[Any]:
         given_up.switch_on()
         pair.manager.confirm_peer_off(given_up)
 
-    return [mock.patch.object(scenarios, "comes_back", comes_back)]
+    return [mock.patch.object(scenarios, "boot_abandoned_node", comes_back)]
 
 
-@bug("an accepted loss raises the generation by one, and not to the time", "found-disk")
+@bug("an accepted loss raises the generation by one, instead of to the current time", "found-disk")
 def accept_loss_adds_one() -> list[Any]:
     original = StoreLog.replace_state
 
@@ -365,7 +366,7 @@ def accept_loss_adds_one() -> list[Any]:
     return [mock.patch.object(StoreLog, "replace_state", join)]
 
 
-@bug("each part of a restore counts at once", "restore")
+@bug("each part of a restore is applied at once", "restore")
 def restores_in_parts() -> list[Any]:
     original = KeyTable._apply_restore_part
 
@@ -375,7 +376,7 @@ def restores_in_parts() -> list[Any]:
     return [mock.patch.object(KeyTable, "_apply_restore_part", refill)]
 
 
-@bug("a node that leaves the store does not wait until the other one goes on", "leave-store")
+@bug("a node that leaves the store does not wait until its peer continues alone", "leave-store")
 def leaves_at_once() -> list[Any]:
     original = Store._step_aside
 
@@ -386,7 +387,7 @@ def leaves_at_once() -> list[Any]:
     return [mock.patch.object(Store, "_step_aside", step_aside)]
 
 
-@bug("a node that wants to leave while it is alone has forgotten it when the other one comes back", "leave-alone")
+@bug("a node that wants to leave while it is alone has forgotten it when its peer returns", "leave-alone")
 def forgets_to_leave() -> list[Any]:
     original = Store.handle
 
@@ -396,7 +397,7 @@ def forgets_to_leave() -> list[Any]:
     return [mock.patch.object(Store, "handle", handle)]
 
 
-@bug("the end of a lease is forgotten when the disk is in trouble", "hang-alone")
+@bug("the expiry of a lease is forgotten while the disk is failing", "hang-alone")
 def forgets_an_end() -> list[Any]:
     original = Store._advance
 
@@ -409,7 +410,7 @@ def forgets_an_end() -> list[Any]:
     return [mock.patch.object(Store, "_advance", advance)]
 
 
-@bug("a person can give up the values of a node that is just joining", "late-word")
+@bug("an operator can give up the values of a node that is just joining", "late-word")
 def accepts_loss_while_joining() -> list[Any]:
     return [mock.patch.object(Store, "accept_loss_refusal", lambda self: "is-open" if self.is_open else "")]
 

@@ -1,7 +1,8 @@
-"""One of the two simulated store nodes: its power, its disk, the store process, and what its manager reports.
+"""One of the two simulated nodes of the replicated key-value store: its power, its disk, the store process, and what
+its cluster manager reports.
 
-The node also holds the `UnbrokenMark`, a marker in the run directory that survives a restart of the process but not a
-reboot.
+The node also holds the `UnbrokenMark`, which records that it has missed no acknowledged change. That marker is in the
+run directory, so it survives a restart of the process but not a reboot.
 """
 
 from __future__ import annotations
@@ -26,8 +27,8 @@ from quorate.simulation.world import World
 from . import interfaces
 from .interfaces import Pair
 
-# The disk that the store writes to. A write in flight is either kept whole or lost, and all later writes are lost with
-# it.
+# Called with the result of a disk write. A write in flight is either kept whole or lost, and all later writes are lost
+# with it.
 
 
 WriteCallback = Callable[[Saved | NotSaved], None]
@@ -105,7 +106,7 @@ class Disk:
 
 
 BOOT_NS = (3 * SECOND, 8 * SECOND)
-NOTHING_LOST = 1 << 60
+NOTHING_LOST = 1 << 60  # the value of `Node.first_held_arrival` while no events are held back
 RESTART_NS = 300 * MILLISECOND
 
 
@@ -120,7 +121,8 @@ def _raise_fault(*_: object) -> None:
 class Node:
     """One node with its store process.
 
-    `arrivals`, `lost_from`, `held`, `due`, `view` and `is_both` are maintained by `group.Group`.
+    `arrival_count`, `first_held_arrival`, `held_events`, `last_arrival_at`, `view` and `has_peer_in_view` are
+    maintained by `group.Group`, and described in `interfaces.Node`.
     """
 
     def __init__(self, name: str, pair: Pair) -> None:
@@ -129,7 +131,7 @@ class Node:
         self.disk = Disk(f"disk-{name}", pair.world, pair.rng)
         self.is_on = self.is_running = False
         self.is_paused = False
-        self.boot_number = self.life = 0  # `life` changes whenever a process starts or exits
+        self.boot_number = self.life = 0  # `process_generation` changes whenever a process starts or exits
         self.store: Store | None = None
         self.mark: UnbrokenMark | None = None
         self.known = ev.ManagerReport()  # what the manager knows about the peer

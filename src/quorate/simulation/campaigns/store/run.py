@@ -1,4 +1,5 @@
-"""One run of the store simulation: two nodes with a store and its clients, under rounds of faults.
+"""One run of the simulation of the replicated key-value store: two nodes with a store and its clients, under rounds of
+faults.
 
 After each round all faults are healed, and the store must open (serve requests) again.
 """
@@ -57,7 +58,7 @@ class Pair:
         self._round = 0
 
     def run(self, scenarios: Mapping[str, Scenario], single: frozenset[str]) -> StoreOutcome:
-        """Run the seed. `single` names the scenarios that are single faults, after which one node must keep serving."""
+        """Run the seed. `single_faults` names the scenarios after which one node must keep serving."""
         try:
             for node in self.nodes:
                 self.world.after(self.rng.randint(0, 3000) * MILLISECOND, node.switch_on)

@@ -1,4 +1,5 @@
-"""Fault scenarios of the store simulation. Each acts on `node` or its peer, and returns a summary for the trace.
+"""Fault scenarios of the simulation of the two-node replicated store. Each acts on `node` or its peer, and returns a
+summary for the trace. Its function name is its name on the command line.
 
 `crew` is the in-sync replica set: the disks that hold all values. In a "meeting" the two nodes synchronise their
 stores. A claim is a named lock under which a job runs.

@@ -25,7 +25,7 @@ def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: Bug | None = None) -> 
 
 
 def main(arguments: Sequence[str]) -> int:
-    description = "Intended gaps, surviving processes and failing writes in virtual time, each played with events and with polling only."
+    description = "Intended gaps, surviving processes and failing writes in virtual time, each simulated with events and with polling only."
     options, kinds = parse_options(arguments, "--services", description, SCENARIOS, BUGS)
     return run_campaign(options, kinds, BUGS, run_seed, _print_outcomes)
 

@@ -123,7 +123,7 @@ class _Runner(SimulatedRunner):
         pids = leftovers.service_pids(list(server.processes.values()), OWN_PROGRAMS)
         server.kill(*pids)
         if had_helper and HELPER not in server.processes:
-            raise Violation("helper-killed", f"the stop on {self._name} has killed a helper that serves others")
+            raise Violation("helper-killed", f"the stop on {self._name} has killed a helper that other programs use")
         if any(pid in server.processes and not server.processes[pid].has_exited for pid in pids):
             return OCF_ERROR
         if server.is_alive:

@@ -1,7 +1,9 @@
-"""The disturbances that administrators, package upgrades and crashes cause to a service on its node.
+"""The disturbances that administrators, package upgrades and crashes cause to a service on its node, for
+`quorate simulate --services`.
 
 Most of them open a "gap": a period of `Plan.gap_ns` in which the service is down and some agent actions fail.
-`Refusals` maps (resource, operation) to the exit code of such an action.
+`GapExitCodes` maps (resource, operation) to the exit code of such an action. `ServiceNews` is a kernel event about a
+service, an address or a mount.
 """
 
 from __future__ import annotations
@@ -81,6 +83,7 @@ def lose_pid_file(cluster: WatchedCluster, node: str) -> None:
 
 
 def move(cluster: WatchedCluster, node: str) -> None:
+    """Move the service by banning it from this node."""
     ban = f'<constraints><rsc_location id="away" rsc="site" node="{node}" score="-INFINITY"/></constraints>'
     change_cib(cluster, node, "constraints", ban)
 

@@ -26,7 +26,7 @@ BUGS: dict[str, Bug] = {}
 bug = functools.partial(register, BUGS)
 
 
-@bug("the first bad answer after an event counts", "restart")
+@bug("the first failed monitor after an event counts as a failure", "restart")
 def nothing_held() -> list[Any]:
     return [mock.patch.object(Gaps, "update_hold", lambda *_: False)]
 
@@ -36,7 +36,7 @@ def failcount_ignored() -> list[Any]:
     return [mock.patch.object(recovery, "_count_failures", lambda *_: 0)]
 
 
-@bug("a crash is taken for an intended gap", "crash")
+@bug("a crash is mistaken for an intended gap", "crash")
 def crash_held() -> list[Any]:
     original = Gaps.open
 
@@ -46,23 +46,23 @@ def crash_held() -> list[Any]:
     return [mock.patch.object(Gaps, "open", open_gap)]
 
 
-@bug("nobody waits for a supervisor that has a new child", "slow-recovery")
+@bug("the node does not wait for a supervisor that has a new child", "slow-recovery")
 def recovery_ignored() -> list[Any]:
     original = Gaps._find_end_of_hold
     return [mock.patch.object(Gaps, "_find_end_of_hold", lambda *args: original(*args[:4], False))]  # type: ignore[call-arg]
 
 
-@bug("the agent of a promoted instance is asked during the gap", "primary-restart")
+@bug("the agent of a promoted instance is called during the gap", "primary-restart")
 def primary_asked() -> list[Any]:
     return [mock.patch.object(Gaps, "can_monitor_early", lambda *_: True)]
 
 
-@bug("a stop that meets the gap fails at once", "remount")
+@bug("a stop during the gap fails at once", "remount")
 def stop_not_retried() -> list[Any]:
     return [_skip_retries("stop")]
 
 
-@bug("a start that meets the gap fails at once", "interface-restart")
+@bug("a start during the gap fails at once", "interface-restart")
 def start_not_retried() -> list[Any]:
     return [_skip_retries("start")]
 
@@ -91,7 +91,7 @@ def no_probe() -> list[Any]:
     return [mock.patch.object(Gaps, "find_monitor_to_probe", lambda *_: None)]
 
 
-@bug("the stop removes a mount that has come back, unseen", "remount")
+@bug("the stop removes a mount that has come back unnoticed", "remount")
 def no_last_probe() -> list[Any]:
     return [mock.patch.object(Gaps, "take_last_probe", lambda *_: None)]
 

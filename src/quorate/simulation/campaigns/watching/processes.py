@@ -1,4 +1,6 @@
-"""The processes of a simulated server: what its agent sees of them, and which of them survive the agent's stop."""
+"""The processes of the simulated server of `quorate simulate --services`: what its agent sees of them, and which of
+them survive the agent's stop.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,8 @@
-"""Run one seed of `quorate simulate --services` twice, with events and with polling only, and compare the results.
+"""Run one seed of `quorate simulate --services` twice, with kernel events and with polling only, and compare the
+results.
 
-A "gap" is the period in which a disturbance keeps the service down.
+Each run applies one disturbance, such as a manual restart or a crash, to a service. A "gap" is the period in which the
+disturbance keeps the service down. Reacting to events must never end worse than polling.
 """
 
 from __future__ import annotations
@@ -45,7 +47,7 @@ class Harm(enum.IntEnum):
     BANNED = 2
     FENCED = 3
     DOWN = 4
-    TWICE = 5
+    TWICE = 5  # the service runs on two nodes
 
 
 class ServicesOutcome(msgspec.Struct):
@@ -197,10 +199,10 @@ def compare(plan: Plan, events: ServiceRun, polling: ServiceRun) -> None:
     )  # a node that cannot write its state must leave
     if events.harm > max(polling.harm, allowed):
         raise Violation(
-            "worse-than-polling", f"with events the end is {events.harm.name}, with polling {polling.harm.name}"
+            "worse-than-polling", f"with events the result is {events.harm.name}, with polling {polling.harm.name}"
         )
     if plan.act == "failing-writes" and events.harm:
-        raise Violation("write-harmed", f"only writes have failed, and the end is {events.harm.name}")
+        raise Violation("write-harmed", f"only writes have failed, and the result is {events.harm.name}")
     if not plan.has_reserve or events.outage_ns is None:
         return
     if (

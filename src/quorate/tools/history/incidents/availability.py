@@ -1,8 +1,9 @@
-"""Tracks where services run, fact by fact, and finds the interruptions in which no instance of a service ran.
+"""Tracks where services run, and finds the interruptions in which no instance of a service ran.
 
-The exact time of a failure is unknown unless the kernel or systemd reported it, because monitors run only at intervals.
-An interruption therefore has two start times: when the service was last known to work, and when it was first known not
-to.
+The input is a sequence of facts (single cluster events, see `entries`), and `grouping` uses the result to build
+incidents. Monitors run only at intervals, so the exact time of a failure is unknown unless the kernel or systemd
+reported it. An interruption therefore has two start times: when the service was last known to work, and when it was
+first known to be down.
 
 A node that goes silent counts as serving nothing, since the other nodes cannot know better. If it returns without
 having rebooted, its services are assumed to have kept running.
@@ -51,7 +52,7 @@ class Stay(msgspec.Struct, eq=False):
 
 
 class Gap(msgspec.Struct, eq=False):
-    """A mutable holder of an interruption, which later facts update."""
+    """A mutable holder of an interruption, which later facts update. It is called a gap for short."""
 
     interruption: Interruption  # the interruption as it is known so far
     ended_by: str = ""  # the key of the action that stopped the last instance
@@ -104,11 +105,12 @@ class Serving:
         self._last_ok_at: dict[Service, int] = {}  # when a stopped instance was last known to work
         self._silent: dict[str, list[tuple[Service, Placement, int]]] = {}  # what ran on lost nodes
         self._migrating: dict[str, int] = {}  # when each migrating resource left its source node
-        self._opened: list[Gap] = []
+        self._opened: list[Gap] = []  # the gaps that the current fact has opened
         self.stays: list[Stay] = []
         self._open_stays: dict[tuple[Service, Placement], Stay] = {}
 
     def is_wanted(self, resource: str) -> bool:
+        """Return whether the configuration says that the resource should run."""
         return self._configured is None or primitive_name(resource) in self._configured.wanted
 
     def is_ignored(self, fact: Fact) -> bool:
@@ -221,8 +223,8 @@ class Serving:
             case EntryKind.FAILED, "start" if not self._runs.get((name, False)):
                 self._open_gap((name, False), fact.at - fact.took, fact.at)
             case EntryKind.FAILED, "monitor" if fact.interval and not self.is_ignored(fact):
-                # RC_RUNNING means that it should have been promoted. Another instance may have served after this one's
-                # event.
+                # RC_RUNNING is a failure only if the instance should have been promoted. Another instance may still
+                # have served after this one failed.
                 for service in ((name, True),) if fact.rc == RC_RUNNING else _services(name, is_promoted=True):
                     noticed = min(fact.at, max(fact.failed_at, self._last_ok_at.get(service, 0)))
                     self._mark_stopped(service, placement, fact.well_at, noticed, fact.key)

@@ -1,4 +1,5 @@
-"""Converts entries of the cluster's replicated log to facts, the events from which incidents are built.
+"""Converts entries of the cluster's replicated log to facts: the single events, such as a failed action or a lost node,
+from which `grouping` builds incidents.
 
 A fact is the same whether its entry was recorded or was rebuilt from the cluster's status (see `from_status`).
 """

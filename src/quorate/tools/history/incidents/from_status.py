@@ -1,9 +1,9 @@
-"""Rebuilds the facts of incidents from the cluster's current status, for callers without a recording, such as the
-console.
+"""Rebuilds facts (the single events from which incidents are built) from the cluster's current status.
 
-The status section holds the last operation of each kind for each resource and node, with times in whole seconds.
-Fencings and node losses have their own histories. The status no longer says what ran on a lost or fenced node, so a
-resource that was started elsewhere afterwards is assumed to have run there.
+This is for callers that have no recording of the log, such as the console. The status section holds the last operation
+of each kind for each resource and node, with times in whole seconds. Fencings and node losses have their own histories.
+The status no longer says what ran on a lost or fenced node, so a resource that was started elsewhere afterwards is
+assumed to have run there.
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ from .entries import STATE_CHANGING_OPERATIONS, EntryKind, Fact, Placement, fact
 from .grouping import LOSS_RESOLVED_KINDS
 
 FAILOVER_WINDOW_NS = 120 * SECOND  # a start on another node this soon after a node's loss is part of the failover
+# operations that imply that the resource was running
 _OPERATIONS_ON_RUNNING = frozenset({"stop", "demote", "monitor"})
 # The order of facts that have the same time.
 _ORDER = (
@@ -113,6 +114,7 @@ def _action_facts(began: int, result: entries.ActionResult) -> Iterator[Fact]:
 
 
 def _result(record: etree._Element, resource: etree._Element, node: str) -> entries.ActionResult:
+    """Convert an `lrm_rsc_op` record of the status section to an action result."""
     return entries.ActionResult(
         key=record.get("transition-key") or "",
         node=node,

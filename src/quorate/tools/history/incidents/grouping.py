@@ -1,7 +1,7 @@
 """Groups facts into incidents, and finds the first cause of each, its service interruptions, and whether it is over.
 
-`quorate explain --incident`, the console and `quorate what-if` all show this result. It depends only on the facts (see
-`entries`), not on their source.
+A fact is a single cluster event (see `entries`). `quorate explain --incident`, the console and `quorate what-if` all
+show this result, which does not depend on the source of the facts.
 
 An incident is something that went wrong or that moved a resource. It begins with a first cause. It is over when
 everything that should run does run, no lost node still needs fencing, and no action is in flight. Until then, every
@@ -101,7 +101,7 @@ def _first_cause(facts: Sequence[Fact]) -> tuple[int, IncidentCause]:
     )
 
 
-_TRIGGERS = (
+_TRIGGERS = (  # (predicate, cause) for each kind of trigger, in order of precedence
     (is_operator_request, IncidentCause.ORDER),
     (lambda fact: fact.kind is EntryKind.BACK, IncidentCause.RETURN),
     (lambda fact: fact.kind is EntryKind.ATTRIBUTE, IncidentCause.ATTRIBUTE),
@@ -182,7 +182,8 @@ class Incident(msgspec.Struct, frozen=True, kw_only=True):
     # When it was noticed, when the kernel or systemd reported that a service exited, or when a lost node was last
     # heard.
     begins: int
-    ends: int | None  # None while it is not over; `down`, `owed` and `works` then say why.
+    # None while it is not over; `open_interruptions`, `unfenced_nodes` and `has_work_in_flight` then say why.
+    ends: int | None
     interruptions: tuple[Interruption, ...] = ()
     owed: tuple[str, ...] = ()  # Lost nodes that still need fencing.
     works: bool = False  # An action or a fencing is in flight.

@@ -146,7 +146,7 @@ def parse_location(cursor: TokenCursor, context: Context) -> Element:
             raise cursor.error("expected SCORE: NODE or rule ...", near=cursor.peek())
         kind, value = score_value(score[:-1])
         if kind != "score":
-            raise cursor.error("is no score", near=score, remedy="a number, inf or -inf; in a rule also an attribute")
+            raise cursor.error("is not a score", near=score, remedy="a number, inf or -inf; in a rule also an attribute")
         element.set("score", value)
         element.set("node", cursor.take("the node"))
     cursor.expect_end()
@@ -175,10 +175,10 @@ def parse_colocation(cursor: TokenCursor, context: Context) -> Element:
     set_id(element, cursor)
     score = cursor.take_if(lambda word: _SCORED.fullmatch(word) is not None and word[-1] == ":")
     if score is None:
-        raise cursor.error("expected SCORE:", near=cursor.peek(), remedy="write inf: for a must, -inf: for never")
+        raise cursor.error("expected SCORE:", near=cursor.peek(), remedy="write inf: for always, -inf: for never")
     kind, value = score_value(score[:-1])
     if kind != "score":
-        raise cursor.error("is no score", near=score, remedy="a number, inf or -inf")
+        raise cursor.error("is not a score", near=score, remedy="a number, inf or -inf")
     element.set(kind, value)
     tokens = _split_brackets(cursor.take_rest())
     _take_trailing_attributes(cursor, tokens, element, {"node-attribute": None, "influence": ("true", "false")})
@@ -192,7 +192,7 @@ def parse_colocation(cursor: TokenCursor, context: Context) -> Element:
     if not tokens:
         raise cursor.error("expected two resources, or sets of them")
     if "node-attribute" in element.attrib:
-        raise cursor.error("node-attribute cannot stand with resource sets", remedy="write a constraint for each pair")
+        raise cursor.error("node-attribute cannot be used with resource sets", remedy="write a constraint for each pair")
     element.extend(_parse_sets(cursor, tokens, "role", ROLES))
     return element
 
@@ -230,7 +230,7 @@ def _order_kind(cursor: TokenCursor, text: str) -> str:
             return kind
     attribute, value = score_value(text)
     if attribute != "score":
-        raise cursor.error("is no kind of order", near=f"{text}:", remedy=f"one of {', '.join(ORDER_KINDS)}")
+        raise cursor.error("is not an ordering kind", near=f"{text}:", remedy=f"one of {', '.join(ORDER_KINDS)}")
     return "Optional" if value.strip("+-") == "0" else "Mandatory"
 
 

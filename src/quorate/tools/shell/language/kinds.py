@@ -164,7 +164,7 @@ def taken_ids(root: Element) -> set[str]:
 
 
 class UsedIds:
-    """The ids that are in use: those in a document's index (`_known`), plus those assigned since (`_given`)."""
+    """The ids that are in use: those in a document's index, plus those assigned since."""
 
     __slots__ = ("_given", "_known")
 
@@ -200,7 +200,7 @@ def assign_ids(element: Element, used_ids: set[str] | UsedIds) -> None:
 def has_generated_id(element: Element, shown: Container[str]) -> bool:
     """Return whether `assign_ids` would generate the same id for `element` again when the rendered text is parsed.
 
-    That text is assumed to contain only the ids of objects and those in `shown`.
+    That text is assumed to contain only the ids of objects and those in `shown_ids`.
     """
     parent = element.getparent()
     while parent is not None and parent.tag in WITHOUT_ID:

@@ -293,7 +293,7 @@ class TokenCursor:
 
     def require_tokens(self, count: int, usage: str) -> None:
         if len(self) < count:
-            raise self.error(f"needs more words: {self.command} {usage}")
+            raise self.error(f"needs more arguments: {self.command} {usage}")
 
     def error(self, message: str, *, near: str | None = None, remedy: str = "") -> LanguageError:
         return LanguageError(f"{self.command}: {message}", near=near, remedy=remedy)

@@ -25,9 +25,9 @@ RIGHTS = ("read", "write", "deny")
 _SET_ID = lazy_pattern(r"(?:\$id=(\S+)|([^\s=:]+):)")
 _NODE = lazy_pattern(r"([^\s:=]+)(?::([^\s:=]+))?")
 
-# ACL shortcuts: name -> the XPath for zero, one and two arguments ({0}, {1}); None if that number is not allowed
-# accepted as input but displayed as an XPath, because other shells do not know this shortcut
+# Accepted as input but displayed as an XPath, because other shells do not know this shortcut.
 SECRETS = "secrets"
+# ACL shortcuts: name -> the XPath for zero, one and two arguments ({0}, {1}); None if that number is not allowed
 SHORTCUTS: dict[str, tuple[str | None, str | None, str | None]] = {
     "cib": ("/cib", None, None),
     "status": ("/cib/status", None, None),
@@ -96,11 +96,11 @@ def _parse_option_set(cursor: TokenCursor, context: Context, tag: str, default: 
         if name_value is None:
             break
         if name_value[0] == "id":
-            raise cursor.error("id is no option", near=text, remedy=f"for the id of the set say '$id={name_value[1]}'")
+            raise cursor.error("id is not an option", near=text, remedy=f"for the id of the set say '$id={name_value[1]}'")
         if not name_value[1]:
             delete_command = f"crm_attribute --type {_TYPES[default]} --name {name_value[0]} --delete"
             raise cursor.error(
-                f"{name_value[0]} has no value", near=text, remedy=f"to take the option out, type `{delete_command}`"
+                f"{name_value[0]} has no value", near=text, remedy=f"to remove the option, type `{delete_command}`"
             )
         cursor.take("a pair")
         element.append(nvpair(*name_value))
@@ -145,7 +145,7 @@ def parse_fencing_topology(cursor: TokenCursor, nodes: Sequence[str]) -> Element
         cursor.take("a device")
         if text == ":":
             raise cursor.error(
-                "expected TARGET: or devices", near=text, remedy="the colon stands directly behind the target"
+                "expected TARGET: or devices", near=text, remedy="the colon must directly follow the target"
             )
         if text.startswith("pattern:"):
             target = {"target-pattern": text[8:]}
@@ -184,7 +184,7 @@ def parse_tag(cursor: TokenCursor, context: Context) -> Element:
     cursor.require_tokens(2, "ID: OBJECT [OBJECT ...]")
     element = etree.Element("tag", id=bare_id(cursor.take("an id")).removesuffix(":"))
     if cursor.peek() == ":":
-        raise cursor.error("expected an object", near=":", remedy="the colon stands directly behind the id")
+        raise cursor.error("expected an object", near=":", remedy="the colon must directly follow the id")
     for name in cursor.take_rest():
         etree.SubElement(element, "obj_ref", id=name)
     return element
@@ -226,14 +226,14 @@ def _parse_permissions(cursor: TokenCursor, access: str) -> list[Element]:
             spec["xpath"] = _expand_shortcut(cursor, word, rest.split(":") if colon else [])
         else:
             raise cursor.error(
-                "is no specification of what may be accessed",
+                "is not a specification of what may be accessed",
                 near=text,
                 remedy=f"xpath:, ref:, type:, attribute: or one of {', '.join((*SHORTCUTS, SECRETS))}",
             )
         cursor.take("a specification")
     selectors = [name for name in ("xpath", "reference", "object-type") if name in spec]
     if not selectors:
-        raise cursor.error(f"{access} needs what it is about", near=cursor.peek())
+        raise cursor.error(f"{access} needs a specification of what may be accessed", near=cursor.peek())
     permissions = []
     for name in selectors:
         permission = etree.Element("acl_permission", kind=access)
@@ -248,7 +248,7 @@ def _expand_shortcut(cursor: TokenCursor, word: str, arguments: list[str]) -> st
     forms = SHORTCUTS[word]
     form = forms[len(arguments)] if len(arguments) < 3 else None
     if form is None:
-        raise cursor.error(f"{word} takes another number of arguments", near=cursor.peek())
+        raise cursor.error(f"{word} takes a different number of arguments", near=cursor.peek())
     return form.format(*arguments)
 
 
@@ -274,7 +274,7 @@ def parse_user(cursor: TokenCursor, context: Context) -> Element:
     cursor.require_tokens(2, "NAME role:ROLE ... | RIGHT SPECIFICATION ...")
     if not context.old_acls:
         raise cursor.error(
-            "this configuration's schema has no users of the old kind", remedy="use acl_target NAME ROLE"
+            "this configuration's schema does not support legacy ACL users", remedy="use acl_target NAME ROLE"
         )
     element = etree.Element("acl_user")
     set_id(element, cursor)
@@ -342,4 +342,4 @@ def _parse_recipient(cursor: TokenCursor, element: Element, context: Context) ->
     parse_description(cursor, recipient)
     _parse_alert_sets(cursor, recipient, context)
     if braced and cursor.take("the closing }") != "}":
-        raise cursor.error("expected } behind the recipient", near=cursor.peek())
+        raise cursor.error("expected } after the recipient", near=cursor.peek())

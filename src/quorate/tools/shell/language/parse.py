@@ -61,10 +61,10 @@ def parse(tokens: Sequence[str], context: Context, *, nodes: Sequence[str] = ())
         raise LanguageError("the line is empty")
     name = keyword_of(tokens[0])
     if name is None:
-        raise LanguageError(f"{tokens[0]!r} begins no object of a configuration")
+        raise LanguageError(f"{tokens[0]!r} does not begin a configuration object")
     undecodable = next((word for word in tokens if _UNDECODABLE.search(word)), None)
     if undecodable is not None:
-        raise LanguageError(f"{name}: a letter is not UTF-8", near=undecodable, remedy="save the file as UTF-8")
+        raise LanguageError(f"{name}: a character is not UTF-8", near=undecodable, remedy="save the file as UTF-8")
     cursor = TokenCursor([name, *tokens[1:]])
     try:
         if name == "fencing_topology":
@@ -85,7 +85,7 @@ def kind_for(tokens: Sequence[str], element: Element) -> ObjectKind:
     for kind in BY_KEYWORD.values():
         if kind.tag == element.tag:
             return kind
-    raise LanguageError(f"<{element.tag}> is no object of a configuration")
+    raise LanguageError(f"<{element.tag}> is not a configuration object")
 
 
 def parse_xml(text: str) -> Element:
@@ -100,6 +100,6 @@ def parse_xml(text: str) -> Element:
     if element.tag in ("rsc_defaults", "op_defaults") and len(element) == 1:
         element = element[0]
     if not any(kind.tag == element.tag for kind in BY_KEYWORD.values()) or element.tag in REFERENCES:
-        raise LanguageError(f"xml: <{element.tag}> is no object of a configuration")
+        raise LanguageError(f"xml: <{element.tag}> is not a configuration object")
     element.tail = None
     return element

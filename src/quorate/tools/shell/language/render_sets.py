@@ -1,6 +1,6 @@
 """Render attribute sets, rules, date expressions and constraints in the crm configuration language.
 
-`Rendering` holds the output options. The constraint formatters return the rest of the first line and a list of
+`RenderOptions` holds the output options. The constraint formatters return the rest of the first line and a list of
 continuation lines, as `render` expects.
 """
 

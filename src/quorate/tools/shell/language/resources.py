@@ -57,7 +57,7 @@ def parse_template(cursor: TokenCursor, context: Context) -> Element:
     set_id(element, cursor)
     spec = cursor.take("an agent")
     if spec.startswith("@"):
-        raise cursor.error("a template cannot be made of a template", near=spec)
+        raise cursor.error("a template cannot be based on a template", near=spec)
     _set_agent(element, spec, context)
     _parse_resource_body(cursor, element, context)
     return element
@@ -162,7 +162,7 @@ def parse_operation(cursor: TokenCursor, context: Context) -> Element:
                 if hint := did_you_mean(attribute.get("name") or "", ("interval",)):
                     raise cursor.error(f"operation {name}: there is no option {attribute.get('name')}{hint}")
             raise cursor.error(
-                f"operation {name}: interval= must stand before instance attributes",
+                f"operation {name}: interval= must come before instance attributes",
                 near=extra_attributes[0].get("name"),
             )
     if "interval" not in element.attrib:

@@ -79,7 +79,7 @@ def pair_of(text: str) -> tuple[str, str] | None:
 
 
 def parse_attribute_set(cursor: TokenCursor, tag: str, context: Context, stop: Sequence[str] = ()) -> Element:
-    """Parse an attribute set, up to the first keyword in `stop` or the first token that cannot belong to the set."""
+    """Parse an attribute set, up to the first of `stop_keywords` or the first token that cannot belong to the set."""
     element = etree.Element(tag)
     _parse_ids(cursor, element, tag, context)
     if element.get("id-ref") is not None:
@@ -189,7 +189,7 @@ def parse_rule(cursor: TokenCursor, context: Context) -> Element:
             break
         if boolean_op is not None and boolean_op != word:
             raise cursor.error(
-                f"and and or cannot be mixed in one rule ({boolean_op}, then {word})", remedy="use two rules"
+                f"'and' and 'or' cannot be mixed in one rule ({boolean_op}, then {word})", remedy="use two rules"
             )
         boolean_op = word
     if boolean_op == "or":
@@ -232,7 +232,7 @@ def _parse_date_expression(cursor: TokenCursor) -> Element:
     operation = cursor.take("a date expression (in, gt, lt, spec)")
     name = _DATE_OPERATIONS.get(operation.lower())
     if name is None:
-        raise cursor.error("expected in, gt, lt or spec behind date", near=operation)
+        raise cursor.error("expected in, gt, lt or spec after date", near=operation)
     element = etree.Element("date_expression", operation=name)
     if name == "date_spec":
         spec = etree.SubElement(element, "date_spec")

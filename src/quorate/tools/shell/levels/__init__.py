@@ -117,7 +117,9 @@ def is_level(name: str) -> bool:
 
 
 def full_name(word: str, among: Iterable[str]) -> str | None:
-    """Return the level in `among` that `word` names or abbreviates, or None if there is no match or more than one."""
+    """Return the one of `level_names` that `typed_name` names or abbreviates, or None if there is no match or more than
+    one.
+    """
     matches = [name for name in among if name.startswith(word)]
     return word if word in matches else matches[0] if len(matches) == 1 and len(word) > 1 else None
 

@@ -106,7 +106,7 @@ def _commit(session: Session, args: list[str]) -> int:
     if code != 0 and not session.options.force:
         session.call.err.write(errors)
         return session.error(
-            f"{name} was not committed; correct it, or commit it in spite of that: crm -F cib commit {name}"
+            f"{name} was not committed; correct it, or commit it anyway: crm -F cib commit {name}"
         )
     code, _, errors = session.output_of("crm_shadow", "--commit", name, "--force", "--batch", on_base_cib=True)
     if code != 0:
@@ -179,7 +179,7 @@ LEVEL = Level(
         Command(
             name="commit",
             usage="[NAME]",
-            summary="Give the shadow's configuration to the cluster",
+            summary="Commit the shadow configuration to the cluster",
             example="cib commit trial",
             run=_commit,
             complete=_complete,
@@ -197,7 +197,7 @@ LEVEL = Level(
         Command(
             name="import",
             usage="FILE [NAME]",
-            summary="Make a shadow configuration of a file",
+            summary="Create a shadow configuration from a file",
             example="cib import /tmp/cib.xml trial",
             run=_import,
             complete=completions.fixed_choices(),

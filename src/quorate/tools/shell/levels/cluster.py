@@ -56,7 +56,7 @@ def _health(session: Session, args: list[str]) -> int:
     down = [f"{link.peer} over {link.link}" for link in status.links if not link.up]
     checks = [
         ("quorum", status.quorate, f"{status.votes} of {status.expected_votes} votes"),
-        ("DC", status.dc is not None, status.dc or "nobody decides; look at quorum and links"),
+        ("DC", status.dc is not None, status.dc or "there is no DC; check quorum and links"),
         (
             "nodes",
             not absent,
@@ -127,14 +127,14 @@ def _start(session: Session, args: list[str]) -> int:
         status = _query_status(session)
     except CommandFailed:
         return _start_here(session)
-    session.info(f"{status.node} runs already")
+    session.info(f"{status.node} is already running")
     return 0
 
 
 def _start_here(session: Session) -> int:
     if not has_systemd():
         return session.error(
-            "systemd does not run here: start this node with `quorate run` under what supervises its services"
+            "systemd does not run here: start this node with `quorate run` under its service manager"
         )
     process = subprocess.run(
         ["systemctl", "start", UNIT], capture_output=True, text=True, errors="replace", check=False
@@ -158,10 +158,10 @@ def _stop(session: Session, args: list[str]) -> int:
     names = node_names if args == ["--all"] else [canonical_name(word, node_names) for word in args] or [status.node]
     for name in names:
         if name not in node_names:
-            return session.error(f"{name} is no node of the cluster{did_you_mean(name, node_names)}")
+            return session.error(f"{name} is not a node of the cluster{did_you_mean(name, node_names)}")
     running = [node.name for node in status.nodes if node.manager]
     if not _confirm_stop(session, status, [name for name in names if name in running], forced):
-        return session.error("nothing was done; to stop all the same: crm cluster stop --force")
+        return session.error("nothing was done; to stop anyway: crm cluster stop --force")
     # Stop this node last, because the requests to the other nodes go through it.
     for name in sorted((n for n in names if n in running), key=lambda n: n == status.node):
         session.backend.request("shutdown", node=name)
@@ -175,7 +175,7 @@ def _wait_until_stopped(session: Session, local_node: str, leaving: set[str]) ->
     """Wait until the nodes have left, so that the next command finds them stopped."""
     if staying := wait_for_nodes_to_leave(leaving, lambda: _present_nodes(session, local_node)):
         return session.error(
-            f"{' '.join(staying)}: not left within {LEAVE_TIMEOUT_S:g} s; `crm_mon -1` shows what holds it"
+            f"{' '.join(staying)}: did not leave within {LEAVE_TIMEOUT_S:g} s; `crm_mon -1` shows what holds it"
         )
     return 0
 
@@ -252,7 +252,7 @@ def _remove(session: Session, args: list[str]) -> int:
     """
     if "--qdevice" in args:
         return session.error(
-            "`quorate arbiters` shows who is asked beside the nodes, and `quorate arbiter remove NAME` takes one out"
+            "`quorate arbiters` lists the arbiters, and `quorate arbiter remove NAME` removes one"
         )
     names = [word for word in args if not word.startswith("-")]  # includes the name after -c
     if not names or any(word.startswith("-") and word not in _REMOVAL_OPTIONS for word in args):
@@ -282,7 +282,7 @@ def _confirm_removal(session: Session, name: str, is_up: bool) -> bool:
         if is_up:
             session.error(f"{name} is up; to stop and remove it: crm cluster remove {name} --yes")
         return not is_up
-    if session.confirm(f"Remove {name} from the cluster for good"):
+    if session.confirm(f"Remove {name} from the cluster permanently"):
         return True
     session.error("nothing was done")
     return False
@@ -379,13 +379,13 @@ LEVEL = Level(
             summary="Check quorum, nodes, links, configuration, resources and safety",
             example="cluster health",
             run=_health,
-            details="Ends with 1 when something is not as it should be; that line begins with BAD.",
+            details="Exits with 1 if a check fails; that line begins with BAD.",
         ),
         Command(name="start", summary="Start this node", example="cluster start", run=_start),
         Command(
             name="stop",
             usage="[NODE ...|--all] [--force]",
-            summary="Empty nodes and let them leave",
+            summary="Move resources off nodes and stop the cluster on them",
             example="cluster stop node3",
             run=_stop,
             complete=_RUNNING,
@@ -401,7 +401,7 @@ LEVEL = Level(
         Command(
             name="remove",
             usage="[--yes] [--force] NODE ...",
-            summary="Take nodes out of the cluster for good",
+            summary="Remove nodes from the cluster permanently",
             example="cluster remove node3",
             run=_remove,
             complete=completions.nodes,
@@ -414,7 +414,7 @@ LEVEL = Level(
             summary="Write the first files of this node",
             example="cluster init --cluster web --node a=10.0.0.1 --node b=10.0.0.2",
             run=_init,
-            details="The same as `quorate init`, which tells the next steps: the key, the other nodes. Nothing is started.",
+            details="The same as `quorate init`, which prints the next steps: the key, the other nodes. Nothing is started.",
         ),
         Command(
             name="invite",
@@ -422,7 +422,7 @@ LEVEL = Level(
             summary="Give quorate.toml and the key to new nodes",
             example="cluster invite node3",
             run=_invite,
-            details="Prints what to type on the new node. Without NODE all are invited that are not up.",
+            details="Prints what to type on the new node. Without NODE, all nodes that are not up are invited.",
         ),
         Command(
             name="join",
@@ -434,7 +434,7 @@ LEVEL = Level(
         ),
         Command(
             name="restart",
-            summary="Why there is none",
+            summary="Not available; explains what to do instead",
             example="cluster stop",
             run=_unsupported_command(
                 "stop the node with `crm cluster stop`, then start it again: a node that left cannot be told anything"

@@ -52,7 +52,7 @@ def _note_maintenance_overrides(session: Session, args: list[str]) -> None:
     ]
     if overriding_ids:
         session.note(
-            f"these have a maintenance attribute of their own, which counts for them: {', '.join(overriding_ids)}"
+            f"these have a maintenance attribute of their own, which takes precedence: {', '.join(overriding_ids)}"
         )
 
 
@@ -183,7 +183,7 @@ _OBJECTS = (
     _object_command(
         "ms",
         "ID RESOURCE [meta ...]",
-        "Old word for a promotable clone",
+        "Old name for a promotable clone",
         "ms db-clone db meta master-max=1",
         older=("master",),
     ),
@@ -264,7 +264,7 @@ _OBJECTS = (
     _object_command(
         "alert",
         "ID PATH [attributes ...] [meta ...] [select ...] [to { RECIPIENT ... }]",
-        "A program that is told of events",
+        "A program that is notified of events",
         "alert log /usr/share/alerts/file.sh to /var/log/alerts.log",
     ),
     _object_command(

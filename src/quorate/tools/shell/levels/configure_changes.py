@@ -133,7 +133,7 @@ def _set_operation(session: Session, obj: Object, path_parts: list[str], value: 
         )
     if path_parts[-1] not in _OPERATION_ATTRIBUTES:
         raise LanguageError(
-            f"set: {path_parts[-1]!r} is no attribute of an operation{did_you_mean(path_parts[-1], _OPERATION_ATTRIBUTES)}"
+            f"set: {path_parts[-1]!r} is not an attribute of an operation{did_you_mean(path_parts[-1], _OPERATION_ATTRIBUTES)}"
         )
     operations[0].set(path_parts[-1], value)
 
@@ -142,7 +142,7 @@ def _erase(session: Session, args: list[str]) -> int:
     if args not in ([], ["nodes"]):
         raise session.usage("erase [nodes]")
     scope = "all nodes" if args else "the whole configuration but the nodes"
-    if not session.confirm(f"this takes {scope} out; go on", default=True):
+    if not session.confirm(f"this removes {scope}; go on", default=True):
         return 1
     was_auto = failover_time.is_auto(session.staged.cib)
     with session.staged.step():
@@ -174,7 +174,7 @@ def _apply_advised_timeouts(session: Session, primitive: Object) -> None:
     spec = spec_of(template.element if template is not None else primitive.element)
     metadata = session.staged.agent_registry.metadata(spec)
     if metadata is None:
-        raise LanguageError(f"{primitive.id}: {spec} says nothing about itself")
+        raise LanguageError(f"{primitive.id}: {spec} provides no metadata")
     operations = primitive.element.find("operations")
     for op in operations if operations is not None else ():
         advised = metadata.action(op.get("name") or "", op.get("role"))
@@ -221,10 +221,10 @@ def _create_common_template(session: Session, names: list[str]) -> str:
     for name in names:
         obj = find(staged.configuration, name)
         if obj is None or obj.element.tag != "primitive" or obj.element.get("template") is not None:
-            raise LanguageError(f"assist: there is no primitive {name} of an agent of its own")
+            raise LanguageError(f"assist: there is no primitive {name} that names its own agent")
         primitives.append(obj.element)
     if len({spec_of(element) for element in primitives}) != 1:
-        raise LanguageError("assist: the primitives are of different agents")
+        raise LanguageError("assist: the primitives use different agents")
     kind = (primitives[0].get("type") or "").lower()
     template_id = unique_id(f"template-{kind}-1", taken_ids(staged.configuration))
     template = etree.Element("template", id=template_id)
@@ -275,7 +275,7 @@ COMMANDS = (
     Command(
         name="erase",
         usage="[nodes]",
-        summary="Take everything out but the nodes; with `nodes`, the nodes",
+        summary="Remove everything except the nodes; with `nodes`, remove the nodes",
         example="configure erase",
         run=_erase,
         complete=completions.first(completions.fixed_choices("nodes")),

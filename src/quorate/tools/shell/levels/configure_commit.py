@@ -69,7 +69,7 @@ def commit(session: Session, *, force: bool = False, replace_all: bool = False) 
                 if session.options.interactive
                 else "give the command again with -F: `crm -F configure ...`"
             )
-            session.error(f"nothing was committed; correct what is said above, or {force_hint}")
+            session.error(f"nothing was committed; correct the errors above, or {force_hint}")
             return 1
         session.info("commit forced")
     elif findings and session.options.interactive and not session.confirm("commit anyway", default=True):
@@ -284,7 +284,7 @@ COMMANDS = (
     ),
     Command(
         name="refresh",
-        summary="Drop the staged changes and read the configuration anew",
+        summary="Drop the staged changes and read the configuration again",
         example="configure refresh",
         run=_refresh,
     ),
@@ -299,7 +299,7 @@ COMMANDS = (
     Command(
         name="upgrade",
         usage="[force]",
-        summary="Bring the configuration to today's schema",
+        summary="Upgrade the configuration to the current schema",
         example="configure upgrade force",
         run=_upgrade,
     ),
@@ -324,7 +324,7 @@ COMMANDS = (
     Command(
         name="rsctest",
         usage="RESOURCE [RESOURCE ...]",
-        summary="Try resources past the cluster",
+        summary="Test resources, bypassing the cluster",
         example="configure rsctest vip",
         run=_test_resources,
         complete=completions.primitives,

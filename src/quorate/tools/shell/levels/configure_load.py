@@ -35,7 +35,7 @@ URL_BYTES_MAX = 16 * 1024 * 1024
 URL_SECONDS = 20
 _WIDE_ENCODING_DECLARATION = lazy_pattern(
     r"^(\s*<\?xml[^>]*?)(?<!\s)\s++encoding=[\"']UTF-(?:16|32)\w*[\"']", re.IGNORECASE
-)  # it is no longer
+)  # removed before parsing, because the text is no longer in that encoding
 _LOAD_ORDER = {
     "node": 0, "property": 1, "rsc_defaults": 1, "op_defaults": 1, "rsc_template": 2, "primitive": 3, "group": 4, "clone": 5,
     "ms": 5, "promotable": 5, "bundle": 5, "tag": 7, "fencing_topology": 7, "location": 8, "colocation": 8, "order": 8,
@@ -96,7 +96,7 @@ def ordered_lines(session: Session, text: str) -> list[LoadedLine]:
             if keyword is None:
                 keywords = [*_LOAD_ORDER, "xml"]
                 raise LanguageError(
-                    f"{words[0] if words else ''!r} begins no object of a configuration"
+                    f"{words[0] if words else ''!r} does not begin a configuration object"
                     + did_you_mean(words[0] if words else "", keywords)
                 )
         except LanguageError as error:
@@ -236,9 +236,9 @@ def _stage_element(cib: Cib, element: Element, keyword: str) -> None:
 
 
 def _remove_objects_except(configuration: Element, keep: set[tuple[str, str]]) -> None:
-    """Remove every object, except nodes, whose (keyword, id) is not in `keep`.
+    """Remove every object, except nodes, whose (keyword, id) is not in `kept_keys`.
 
-    Members of a removed container become top-level resources if they are in `keep`.
+    Members of a removed container become top-level resources if they are in `kept_keys`.
     """
     for obj in list(objects(configuration)):
         if (obj.keyword, obj.id) in keep or obj.keyword == "node":
@@ -294,7 +294,7 @@ def _load(session: Session, args: list[str]) -> int:
         raise session.usage("load [xml] replace|update|push FILE|URL|-")
     method, name = rest
     if method not in METHODS:
-        raise LanguageError(f"{method!r} is no way to load", remedy=f"one of {', '.join(METHODS)}")
+        raise LanguageError(f"{method!r} is not a load method", remedy=f"one of {', '.join(METHODS)}")
     text = read_source(session, name)
     if not xml and text.lstrip().startswith("<"):
         raise LanguageError(f"{name} holds XML", remedy=f"load xml {method} {name}")

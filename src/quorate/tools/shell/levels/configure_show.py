@@ -30,7 +30,7 @@ class Selection(msgspec.Struct, frozen=True, kw_only=True):
     """The objects that a command's arguments select, and how to show them."""
 
     objects: list[Object]
-    missing: list[str]  # Names that match no object.
+    missing: list[str]
     hide: tuple[str, ...]  # Patterns of attribute names whose values are obscured.
     xml: bool
     everything: bool  # True if no selector was given, so that all objects are selected.
@@ -39,8 +39,8 @@ class Selection(msgspec.Struct, frozen=True, kw_only=True):
 def _select(staged: StagedCib, args: list[str], *, hide: tuple[str, ...] = HIDDEN_DEFAULT) -> Selection:
     """Return the objects that `args` select.
 
-    An `obscure:PATTERN` argument adds to the patterns in `hide`. If the first of the other arguments is `xml`, the
-    output is XML.
+    An `obscure:PATTERN` argument adds to `hidden_patterns`. If the first of the other arguments is `xml`, the output is
+    XML.
     """
     xml = False
     hide += tuple(word[8:] for word in args if word.startswith("obscure:"))
@@ -223,7 +223,7 @@ def _save(session: Session, args: list[str]) -> int:
         session.print_verbatim(text)
         return 0
     path = session.call.path(name)
-    if os.path.exists(path) and not session.confirm(f"{name} exists; write over it", default=True):
+    if os.path.exists(path) and not session.confirm(f"{name} exists; overwrite it", default=True):
         return 1
     with open(path, "w", encoding="utf-8") as file:
         file.write(text.rstrip("\n") + "\n")
@@ -281,7 +281,7 @@ def _filter(session: Session, args: list[str]) -> int:
         session.call.err.write(result.stderr)
     if result.returncode != 0:
         if not result.stderr:
-            session.error(f"filter: {args[0]} ended with {result.returncode}; nothing was changed")
+            session.error(f"filter: {args[0]} exited with code {result.returncode}; nothing was changed")
         return 1
     if result.stdout != before:
         _apply_edited_text(session, selection, result.stdout)
@@ -322,7 +322,7 @@ def _run_editor(session: Session, text: str, suffix: str) -> str:
     try:
         result = subprocess.run([*split(editor), file.name], check=False)
         if result.returncode != 0:
-            raise LanguageError(f"the editor {editor} ended with {result.returncode}; nothing was changed")
+            raise LanguageError(f"the editor {editor} exited with code {result.returncode}; nothing was changed")
         return session.read_text(file.name)
     finally:
         os.unlink(file.name)

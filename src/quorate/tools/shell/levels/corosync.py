@@ -59,7 +59,7 @@ def _reload(session: Session, args: list[str]) -> int:
 
 LEVEL = Level(
     name="corosync",
-    summary="The group layer in Corosync's words",
+    summary="Membership, quorum and links in Corosync's terms",
     commands=(
         Command(
             name="status",
@@ -72,7 +72,7 @@ LEVEL = Level(
         Command(
             name="get",
             usage="KEY",
-            summary="A value of the run time's map",
+            summary="Show a value of the runtime map (cmap)",
             example="corosync get totem.token",
             run=_get,
         ),

@@ -120,7 +120,7 @@ def _show_failovers(session: Session, args: list[str]) -> int:
     if len(args) > 1:
         raise session.usage("history takeovers [NODE]")
     if not session.live:
-        return session.error("a file knows nothing of fencing; ask a live cluster")
+        return session.error("a CIB file has no fencing history; use a live cluster")
     records = session.backend.status(cib=False).fences
     fencings = [r for r in records if r.state == "success" and r.action != "on" and (not args or r.target == args[0])]
     if not fencings:
@@ -151,7 +151,7 @@ def format_failover(record: protocol.FenceRecord, starts: Iterable[tuple[int, st
     )
     method = f"device {record.device}" if record.device != MANUAL else f"confirmed by hand: {record.reason}"
     lines = [
-        HistoryEvent(began_at, record.target, f"lost or condemned: {record.cause}").format_line(),
+        HistoryEvent(began_at, record.target, f"lost or marked for fencing: {record.cause}").format_line(),
         HistoryEvent(
             began_at, record.target, f"+{0:>3} s  {record.action} asked of {record.executor or 'nobody'}"
         ).format_line(),
@@ -163,7 +163,7 @@ def format_failover(record: protocol.FenceRecord, starts: Iterable[tuple[int, st
         lines.append(HistoryEvent(at, node, f"+{at - began_at:>3} s  {resource} started").format_line())
         if announces_address:
             lines.append(
-                HistoryEvent(at, node, f"+{at - began_at:>3} s  neighbours told of {resource} (ARP)").format_line()
+                HistoryEvent(at, node, f"+{at - began_at:>3} s  neighbours notified of {resource} (ARP)").format_line()
             )
     return lines
 
@@ -231,7 +231,7 @@ def _diff(session: Session, args: list[str]) -> int:
     code, text, errors = session.output_of("crm_diff", "--original", old, "--new", new)
     session.call.out.write(text)
     if code not in (0, 1):
-        return session.error(errors.strip() or f"crm_diff ended with {code}")
+        return session.error(errors.strip() or f"crm_diff exited with code {code}")
     if not text.strip():
         session.info("both are the same")
     return 0
@@ -257,12 +257,12 @@ LEVEL = Level(
             run=_timeline,
             complete=_complete_nodes_and_resources,
             aliases=("events",),
-            details="Made of the replicated status: the last operation of each kind on each node, and the fencing history.",
+            details="Built from the replicated status: the last operation of each kind on each node, and the fencing history.",
         ),
         Command(
             name="takeovers",
             usage="[NODE]",
-            summary="Each takeover step by step: lost, reset, power off, started, neighbours told",
+            summary="Each failover step by step: lost, reset, power off, started, neighbours notified",
             example="history takeovers",
             run=_show_failovers,
             complete=completions.nodes,
@@ -285,7 +285,7 @@ LEVEL = Level(
         Command(
             name="transition",
             usage="[NUMBER]",
-            summary="A decision again: what was to be done, and why",
+            summary="Replay a transition: what was to be done, and why",
             run=_transition,
             example="history transition 12",
             complete=_complete_input_numbers,
@@ -293,7 +293,7 @@ LEVEL = Level(
         Command(
             name="diff",
             usage="NUMBER NUMBER",
-            summary="The difference between what two decisions were made of",
+            summary="The difference between the inputs of two transitions",
             example="history diff 11 12",
             run=_diff,
             complete=_complete_input_numbers,

@@ -92,7 +92,7 @@ LEVEL = Level(
         Command(
             name="off",
             usage="[RESOURCE]",
-            summary="The cluster takes over again",
+            summary="The cluster resumes management",
             example="maintenance off web",
             run=_make_mode_setter("false"),
             complete=_COMPLETE_RESOURCE,
@@ -100,7 +100,7 @@ LEVEL = Level(
         Command(
             name="action",
             usage="RESOURCE ACTION",
-            summary="Run the agent on this node, past the cluster",
+            summary="Run the agent on this node, bypassing the cluster",
             example="maintenance action web monitor",
             run=_run_action,
             complete=completions.sequence(completions.resources, completions.fixed_choices(*_ACTIONS)),

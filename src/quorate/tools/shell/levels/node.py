@@ -38,7 +38,7 @@ def _require_node(session: Session, name: str) -> Element:
     remote = names_in(session.cib().configuration)
     if name in remote:  # A remote node has no element until its first attribute is set.
         return etree.Element("node", id=name, uname=name, type="remote")
-    raise LanguageError(f"{name} is no node of the cluster{did_you_mean(name, [*map(_node_name, elements), *remote])}")
+    raise LanguageError(f"{name} is not a node of the cluster{did_you_mean(name, [*map(_node_name, elements), *remote])}")
 
 
 def _nodes_and_lifetime(session: Session, args: list[str]) -> tuple[list[str], str]:
@@ -163,7 +163,7 @@ def _fence(session: Session, args: list[str]) -> int:
         raise session.usage("fence NODE")
     name = _node_name(_require_node(session, args[0]))
     if not session.confirm(f"{name} will be fenced, and what runs there is lost; go on"):
-        return session.error(f"nothing was done; to do it without a question: crm -F node fence {name}")
+        return session.error(f"nothing was done; to skip the confirmation: crm -F node fence {name}")
     if not session.live:
         return _set_attribute_on_nodes(session, [name], "status", "terminate", "true")
     return session.run("stonith_admin", "--fence", name)
@@ -174,7 +174,7 @@ def _clearstate(session: Session, args: list[str]) -> int:
         raise session.usage("clearstate NODE")
     name = _node_name(_require_node(session, args[0]))
     if not session.confirm(f"this says that {name} is certainly off; if it is not, data will be lost; go on"):
-        return session.error(f"nothing was done; to do it without a question: crm -F node clearstate {name}")
+        return session.error(f"nothing was done; to skip the confirmation: crm -F node clearstate {name}")
     if not session.live:
         raise CommandFailed(Exit.DISCONNECT, "this needs a running cluster; CIB_file or CIB_shadow is set")
     return session.run("stonith_admin", "--confirm", name)
@@ -190,7 +190,7 @@ def _delete(session: Session, args: list[str]) -> int:
         return session.run("crm_node", *argv)
     if not session.options.force:
         message = (
-            f"whether {name} is gone only a running cluster knows; to delete it all the same: crm -F node delete {name}"
+            f"only a running cluster knows whether {name} is gone; to delete it anyway: crm -F node delete {name}"
         )
         raise CommandFailed(Exit.DISCONNECT, message)
     session.backend.change(
@@ -262,7 +262,7 @@ LEVEL = Level(
         Command(
             name="utilization",
             usage="NODE show|set|delete NAME [VALUE]",
-            summary="What a node has to offer",
+            summary="A node's capacity (utilization attributes)",
             example="node utilization node1 set memory 16384",
             run=_make_attribute_handler("utilization", "-z", "-t", "nodes"),
             complete=_COMPLETE_ATTRIBUTE_COMMAND,
@@ -270,7 +270,7 @@ LEVEL = Level(
         Command(
             name="status-attr",
             usage="NODE show|set|delete NAME [VALUE]",
-            summary="Attributes until the next start",
+            summary="Transient attributes, which last until the node restarts",
             example="node status-attr node1 show pingd",
             run=_make_attribute_handler("status-attr", "-t", "status"),
             complete=_COMPLETE_ATTRIBUTE_COMMAND,
@@ -294,7 +294,7 @@ LEVEL = Level(
         Command(
             name="clearstate",
             usage="NODE",
-            summary="Say that a node is certainly off",
+            summary="Confirm that a node is powered off",
             run=_clearstate,
             example="node clearstate node3",
             complete=_COMPLETE_NODE,

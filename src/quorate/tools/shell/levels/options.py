@@ -65,7 +65,7 @@ OPTIONS = {
         "wait after each change until the cluster is idle", (*TRUE_WORDS, *FALSE_WORDS), _flag_accessors("wait")
     ),
     "force": _option("answer yes to all questions", (*TRUE_WORDS, *FALSE_WORDS), _flag_accessors("force")),
-    "debug": _option("say more", (*TRUE_WORDS, *FALSE_WORDS), _flag_accessors("debug")),
+    "debug": _option("print more details", (*TRUE_WORDS, *FALSE_WORDS), _flag_accessors("debug")),
     "editor": _option("what `edit` starts", (), _environment_accessors("EDITOR")),
     "pager": _option("what long texts are shown with", (), _environment_accessors("PAGER")),
 }
@@ -118,7 +118,7 @@ LEVEL = Level(
         Command(
             name="set",
             usage="NAME VALUE",
-            summary="Change an option until the shell ends",
+            summary="Change an option until the shell exits",
             example="options set wait yes",
             run=_set,
             complete=_complete,

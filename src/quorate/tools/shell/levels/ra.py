@@ -38,7 +38,7 @@ def _classes(session: Session, args: list[str]) -> int:
 
 def _require_class(name: str) -> str:
     if name in ("upstart", "nagios", "heartbeat"):
-        raise LanguageError(f"the class {name} is not supported here", remedy="today's are " + ", ".join(CLASSES))
+        raise LanguageError(f"the class {name} is not supported here", remedy="the supported ones are " + ", ".join(CLASSES))
     if name not in CLASSES:
         raise LanguageError(
             f"there is no class {name}{did_you_mean(name, CLASSES)}", remedy="one of " + ", ".join(CLASSES)
@@ -190,7 +190,7 @@ def _validate(session: Session, args: list[str]) -> int:
     for word in args[1:]:
         name, equals, value = word.partition("=")
         if not equals:
-            raise LanguageError(f"{word} is no parameter", remedy="write NAME=VALUE")
+            raise LanguageError(f"{word} is not a parameter", remedy="write NAME=VALUE")
         if metadata.parameter(name) is None:
             raise LanguageError(
                 f"{spec} has no parameter {name}{did_you_mean(name, [p.name for p in metadata.parameters])}"
@@ -265,7 +265,7 @@ LEVEL = Level(
         Command(
             name="providers",
             usage="TYPE [CLASS]",
-            summary="Who provides an agent of that name",
+            summary="Providers that have an agent of that name",
             run=_providers,
             example="ra providers Dummy",
             complete=_COMPLETE_AGENT,
@@ -289,7 +289,7 @@ LEVEL = Level(
         Command(
             name="validate",
             usage="AGENT [NAME=VALUE ...]",
-            summary="Ask an agent whether it takes these parameters",
+            summary="Ask an agent whether it accepts these parameters",
             example="ra validate IPaddr2 ip=10.0.0.5",
             run=_validate,
             complete=_complete_validate,

@@ -179,7 +179,7 @@ def _move(session: Session, args: list[str]) -> int:
         node_names = completions.nodes(session, [])
         raise LanguageError(f"there is no node {node}{did_you_mean(node, node_names)}")
     if node is None and not force:
-        raise LanguageError("move needs a node, or force to ban the present one")
+        raise LanguageError("move needs a node, or force to ban the current one")
     if session.run("crm_resource", "--quiet", "--move", *_move_options(name, node, lifetime, force)):
         return 1
     session.info(
@@ -197,7 +197,7 @@ def _ban(session: Session, args: list[str]) -> int:
     if session.run("crm_resource", "--ban", *_move_options(name, node, lifetime, force)):
         return 1
     session.info(
-        f"{name} is banned from {node or 'the present node'}; `crm resource clear {name}` takes the constraint out"
+        f"{name} is banned from {node or 'the present node'}; `crm resource clear {name}` removes the constraint"
     )
     session.note_change()
     return 0
@@ -209,7 +209,7 @@ def _clear(session: Session, args: list[str]) -> int:
     require_resource(session, args[0])
     if session.command("crm_resource", "--quiet", "--clear", "--resource", args[0]) != 0:
         return 1
-    session.info(f"constraints of moves and bans of {args[0]} are taken out")
+    session.info(f"constraints of moves and bans of {args[0]} are removed")
     session.note_change()
     return 0
 
@@ -470,7 +470,7 @@ LEVEL = Level(
         Command(
             name="unmanage",
             usage="RESOURCE [RESOURCE ...]",
-            summary="Let a resource be, but watch it",
+            summary="Stop managing a resource, but keep monitoring it",
             example="resource unmanage web",
             run=_make_meta_setter("is-managed", "false", "unmanage RESOURCE"),
             complete=_COMPLETE_RESOURCES,
@@ -503,7 +503,7 @@ LEVEL = Level(
         Command(
             name="clear",
             usage="RESOURCE",
-            summary="Take out what move and ban left",
+            summary="Remove the constraints that move and ban created",
             example="resource clear web",
             run=_clear,
             complete=_COMPLETE_RESOURCES,
@@ -553,7 +553,7 @@ LEVEL = Level(
         Command(
             name="cleanup",
             usage="[RESOURCE] [NODE] [force]",
-            summary="Forget failures",
+            summary="Clear failures",
             example="resource cleanup web",
             run=_make_cleanup_handler("--cleanup"),
             complete=_COMPLETE_RESOURCE_AND_NODE,
@@ -561,7 +561,7 @@ LEVEL = Level(
         Command(
             name="refresh",
             usage="[RESOURCE] [NODE] [force]",
-            summary="Forget all history and look again",
+            summary="Clear all history and probe again",
             example="resource refresh web",
             run=_make_cleanup_handler("--refresh"),
             complete=_COMPLETE_RESOURCE_AND_NODE,
@@ -586,7 +586,7 @@ LEVEL = Level(
         Command(
             name="constraints",
             usage="RESOURCE",
-            summary="Constraints that bear on a resource",
+            summary="Constraints that affect a resource",
             example="resource constraints web",
             run=_constraints,
             complete=_COMPLETE_RESOURCES,

@@ -31,7 +31,7 @@ def _ticket(session: Session, args: list[str]) -> int:
     action, ticket = args
     if action not in _ACTIONS:
         raise LanguageError(
-            f"tickets cannot be told to {action}{did_you_mean(action, _ACTIONS)}",
+            f"there is no ticket action {action}{did_you_mean(action, _ACTIONS)}",
             remedy="one of " + ", ".join(_ACTIONS),
         )
     question = _CONFIRMATIONS.get(action)

@@ -1,7 +1,7 @@
 """The `template` level of the crm shell: ready-made pieces of configuration with placeholders to fill in.
 
-A template is text in the configuration language in which `%name` marks a placeholder (a "blank"). `apply` takes the
-values from its arguments and loads the result into the staged configuration.
+A template is text in the configuration language in which `%name` marks a placeholder (the help calls it a blank).
+`apply` takes the values from its arguments and loads the result into the staged configuration.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ class Template(msgspec.Struct, frozen=True, kw_only=True):
 
 TEMPLATES = {
     "virtual-ip": Template(
-        summary="A floating address",
+        summary="A virtual IP (floating IP)",
         blanks={"id": "id of the resource", "ip": "the address", "netmask": "length of the network's prefix"},
         text="primitive %id ocf:heartbeat:IPaddr2 params ip=%ip cidr_netmask=%netmask op monitor interval=10s timeout=20s",
     ),
@@ -51,8 +51,8 @@ TEMPLATES = {
         summary="Stay away from nodes that do not reach an address",
         blanks={
             "id": "prefix of the ids",
-            "hosts": "addresses, separated by blanks",
-            "resource": "what shall stay away",
+            "hosts": "addresses, separated by spaces",
+            "resource": "the resource to keep off such nodes",
         },
         text="primitive %id-check ocf:pacemaker:ping params host_list=%hosts multiplier=100 name=%id "
         "op monitor interval=15s timeout=60s op start interval=0 timeout=60s\n"
